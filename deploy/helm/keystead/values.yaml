@@ -74,9 +74,12 @@ backup:
 # While fromBackup or fromPod is set, the pods are stopped, and a Job recovers the cluster.
 recovery:
   # A backup, or a place with scheduled ones: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.
+  # With `upload`, the Job waits for a file from you.
   fromBackup: ""
   # The pod whose volume is left, such as keystead-1.
   fromPod: ""
+  # With fromPod: go on with its state, although it was rolled back, has forked or has diverged.
+  chooseThisState: false
   # Without an automatic seal: a Secret with the passphrase, or with one share in each key.
   secret: ""
 

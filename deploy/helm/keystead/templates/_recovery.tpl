@@ -48,7 +48,7 @@ one: they would serve as a second cluster behind the same Service.
 {{- else if $job -}}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "metadata" "annotations" "keystead/recovered-pod" "" -}}
 {{- with without (include "keystead.dataClaims" $ | splitList " " | compact) (print "data-" .) -}}
-{{- fail (printf "pods with the data of the old cluster would serve beside the recovered one. Delete their claims first: %s delete persistentvolumeclaim %s" $kubectl (join " " .)) -}}
+{{- fail (printf "pods with the data of the old cluster would serve beside the recovered one. Their volumes may have the last copy of a key: keep their states, as docs/helm-runbooks.md says. Then delete their claims: %s delete persistentvolumeclaim %s" $kubectl (join " " .)) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -3,6 +3,8 @@
 {{- $name := include "keystead.name" . }}
 {{- $recovery := .Values.recovery }}
 {{- if and $recovery.fromBackup $recovery.fromPod }}{{ fail "set recovery.fromBackup or recovery.fromPod, not both" }}{{ end }}
+{{- if and $recovery.chooseThisState $recovery.fromBackup }}{{ fail "recovery.chooseThisState is only for recovery.fromPod" }}{{ end }}
+{{- $awaitsUpload := eq (toString $recovery.fromBackup) "upload" }}
 {{- $pods := list }}
 {{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
 {{- $pod := include "keystead.recoveredPod" . }}
@@ -37,6 +39,10 @@ spec:
             - bash
             - -c
             - |
+              {{- if $awaitsUpload }}
+              echo "Waiting for the file /upload/backup."
+              until [ -e /upload/backup ]; do sleep 1; done
+              {{- end }}
               for pod in {{ join " " $pods }}; do
                 while timeout 2 bash -c ": </dev/tcp/$pod.{{ $name }}-peers/9471" 2>/dev/null; do sleep 1; done
               done
@@ -45,7 +51,10 @@ spec:
               exec keystead {{ ternary "cluster recover" "backup restore" (empty $recovery.fromBackup) }} --yes "$@"
             - recover
             {{- with $recovery.fromBackup }}
-            - {{ toJson . }}
+            - {{ ternary "/upload/backup" . $awaitsUpload | toJson }}
+            {{- end }}
+            {{- if $recovery.chooseThisState }}
+            - --choose-this-state
             {{- end }}
           env:
             - {name: KEYSTEAD_NAME, value: {{ $pod }}}
@@ -61,6 +70,9 @@ spec:
             {{- if .Values.backup.claim }}
             - {name: backups, mountPath: /var/backups/keystead, readOnly: true}
             {{- end }}
+            {{- if $awaitsUpload }}
+            - {name: upload, mountPath: /upload}
+            {{- end }}
             {{- if $recovery.secret }}
             - {name: recovery, mountPath: /mnt/recovery, readOnly: true}
             {{- end }}
@@ -70,6 +82,9 @@ spec:
         {{- range list "data" "audit" }}
         - name: {{ . }}
           persistentVolumeClaim: {claimName: {{ . }}-{{ $pod }}}
+        {{- end }}
+        {{- if $awaitsUpload }}
+        - {name: upload, emptyDir: {}}
         {{- end }}
         {{- with $recovery.secret }}
         - name: recovery
