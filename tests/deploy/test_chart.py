@@ -1,6 +1,5 @@
 """What the Helm chart renders, and which values it refuses."""
 
-import base64
 import json
 import shutil
 import subprocess
@@ -155,10 +154,13 @@ def test_the_usual_values_reach_the_pods(everything):
     )
 
 
-def test_only_a_trial_has_secrets():
-    assert "Secret" not in {it["kind"] for it in render().objects}
-    seal = render("blue", trial=True).one("Secret", "blue-keystead-seal")
-    assert seal["immutable"] and len(base64.b64decode(seal["data"]["seal.key"])) == 32
+def test_no_manifest_can_replace_a_secret():
+    assert not {"Secret", "Role"} & {it["kind"] for it in render().objects}
+    trial = render("blue", trial=True)
+    assert trial == render("blue", trial=True)
+    assert "Secret" not in {it["kind"] for it in trial.objects}
+    [rule] = trial.one("Role", "blue-keystead-secrets")["rules"]
+    assert rule == {"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}
 
 
 def test_values_stay_text(everything):
@@ -253,6 +255,7 @@ def test_it_has_the_tested_alerts_and_dashboard(everything):
         ({"audit": {"s3": {"region": "eu-west-1"}}}, "require audit.s3.url"),
         ({"recovery": {"fromPod": "other-0"}}, "must be one of"),
         ({"recovery": {"fromPod": "a", "fromBackup": "s3://b"}}, "not both"),
+        ({"recovery": {"fromBackup": "upload", "chooseThisState": True}}, "only for"),
         ({"podLabels": {"app.kubernetes.io/name": "a"}}, "podLabels"),
         ({"backup": {"every": "1d"}}, "every"),
         ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "name"),

@@ -26,6 +26,12 @@ def decrypt(blob):
     return reply["Plaintext"].decode()
 
 
+def enable_keys():
+    kms = boto3.client("kms")
+    for key in kms.list_keys()["Keys"]:
+        kms.enable_key(KeyId=key["KeyId"])
+
+
 def create_bucket(name):
     """With Object Lock and a default retention."""
     s3, retention = boto3.client("s3"), {"Mode": "COMPLIANCE", "Days": 1}

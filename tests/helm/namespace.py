@@ -139,6 +139,14 @@ class Namespace:
         self.write_values(**values)
         self.take_credentials(self.follow("docs/helm.md", "Install"))
 
+    def unpack_chart(self, release):
+        """Returns the path of a released chart, and loads its image."""
+        program, version = release.program(), release.version
+        self.kubernetes.load(version, lambda folder: images.keystead(program, version, folder))
+        archive = f"git -c safe.directory='*' -C {ROOT} archive {release.commit} deploy"
+        self.sh(f"mkdir released; {archive} | tar -x -C released")
+        return f"released/{CHART}"
+
     def create_account(self):
         self.take_credentials(self.operate(f"account create {ACCOUNT}"))
 

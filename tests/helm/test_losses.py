@@ -79,6 +79,8 @@ def test_the_cluster_comes_back_from_s3(here):
     await_new_copy(here)
     here.lose(PODS, ["data", "audit"])
     assert_stranded(here, PODS)
+    refused = here.attempt("kubectl exec keystead-0 -- keystead cluster create")
+    assert "earlier cluster's backups in s3://backups/keystead/" in refused.stderr
     assert_back(here, "Restore from S3", blob)
 
     blob = here.call("encrypt")

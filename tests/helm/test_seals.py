@@ -92,6 +92,7 @@ def test_shares(here):
     literals = [f"--from-literal={at}={share}" for at, share in enumerate(shares)]
     here.sh(f"kubectl create secret generic shares {' '.join(literals)}")
     here.upgrade("--set recovery.fromPod=keystead-0,recovery.secret=shares --wait --wait-for-jobs")
+    here.sh("kubectl delete persistentvolumeclaim data-keystead-{1,2} --ignore-not-found")
     here.upgrade("")
     for pod in PODS:
         unseal(pod)

@@ -3,10 +3,8 @@
 import json
 import os
 
-import images
 import pytest
 from namespace import CHART, VERSION
-from node import ROOT
 from releases import CLUSTER_VERSION, RELEASES
 
 pytestmark = pytest.mark.slow
@@ -38,13 +36,10 @@ def test_rolling_updates(here, kind):
 
 def test_an_update_from_the_last_release(here):
     release = RELEASES[-1]
-    program = release.program()
-    here.kubernetes.load("release", lambda to: images.keystead(program, release.version, to))
-    archive = f"git -c safe.directory='*' -C {ROOT} archive {release.commit} deploy"
-    here.sh(f"mkdir released; {archive} | tar -x -C released")
+    chart = here.unpack_chart(release)
     here.create_secrets()
     here.write_values(image={"tag": release.version})
-    here.sh(f"helm install keystead released/{CHART} --values values.yaml --wait")
+    here.sh(f"helm install keystead {chart} --values values.yaml --wait")
     here.create_account()
     here.start_client()
     blob, tag = here.call("encrypt"), "--set image.tag=" + VERSION
