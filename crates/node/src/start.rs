@@ -195,11 +195,6 @@ impl<'a> StartingNode<'a> {
                 MemberJoinHandler::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
-            let own = region.clone();
-            let listener = listener.refusing_copies(move |id| {
-                let mut members = own.node().status().members.into_iter();
-                members.find(|known| known.id == id).map(|known| known.member.address)
-            });
             let serving = listener.serve(
                 identity,
                 region.node().peer_request_handler(),

@@ -56,6 +56,19 @@ impl Inbox {
         self.0.removed_members.contains(id)
     }
 
+    /// Whether a node's process runs on a copy of its data directory. `runs_as_other_process` finds
+    /// out whether another process of that node answers at an address.
+    pub async fn is_copy<F: Future<Output = bool>>(
+        &self,
+        caller: (NodeId, u128),
+        runs_as_other_process: impl FnOnce(String) -> F,
+    ) -> bool {
+        let membership = self.0.membership();
+        let Some(member) = membership.membership().get_node(&caller.0.0) else { return false };
+        let verdict = self.0.copies.of(caller);
+        *verdict.get_or_init(|| runs_as_other_process(member.address.clone())).await
+    }
+
     pub(crate) fn snapshots(&self) -> &Arc<SnapshotStore> {
         &self.0.snapshots
     }

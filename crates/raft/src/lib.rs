@@ -16,6 +16,7 @@ mod blocking;
 mod cluster_identity;
 mod codec;
 mod commit_index_guard;
+mod copies;
 mod disk;
 mod disk_verdict;
 mod divergence;

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use crate::background;
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
+use crate::copies::CopyVerdicts;
 use crate::disk_verdict::{DiskVerdict, RolledBack};
 use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
@@ -159,6 +160,7 @@ impl Node {
                 history,
                 fork_suspected: Notify::new(),
                 failed_calls: FailedCalls::default(),
+                copies: CopyVerdicts::default(),
                 leader_check: LeaderCheck::default(),
                 store,
                 log,

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::codec::Codec;
+use crate::copies::CopyVerdicts;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::health::Health;
@@ -74,6 +75,7 @@ pub(crate) struct Core {
     pub(crate) history: Arc<History>,
     /// Starts the next comparison of histories early.
     pub(crate) fork_suspected: Notify,
+    pub(crate) copies: CopyVerdicts,
     pub(crate) leader_check: LeaderCheck,
     pub(crate) failed_calls: FailedCalls,
     pub(crate) store: Arc<dyn Store>,

@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
-use keystead_types::NodeId;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -25,7 +24,6 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
-use self::copies::CopyCheck;
 use self::strangers::Strangers;
 use super::join::{self, JoinHandler, JoinSecret, JoinService};
 use super::last_addresses::LastAddresses;
@@ -57,7 +55,6 @@ pub struct PeerListener {
     listener: TcpListener,
     address: SocketAddr,
     last_addresses: Arc<LastAddresses>,
-    copies: Option<Arc<CopyCheck>>,
 }
 
 /// A connection that has completed its TLS handshake.
@@ -80,23 +77,13 @@ impl PeerListener {
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        Ok(Self { listener, address, last_addresses: Arc::default(), copies: None })
+        Ok(Self { listener, address, last_addresses: Arc::default() })
     }
 
     /// Notes the IP address of each member that connects.
     #[must_use]
     pub fn with_last_addresses(self, last_addresses: Arc<LastAddresses>) -> Self {
         Self { last_addresses, ..self }
-    }
-
-    /// Refuses a process that runs on a copy of a member's data directory. `recorded_address` returns
-    /// a member's address in the membership.
-    #[must_use]
-    pub fn refusing_copies(
-        self,
-        recorded_address: impl Fn(NodeId) -> Option<String> + Send + Sync + 'static,
-    ) -> Self {
-        Self { copies: Some(Arc::new(CopyCheck::new(Box::new(recorded_address)))), ..self }
     }
 
     /// Returns the local address, with the port that was assigned.
@@ -156,7 +143,7 @@ impl PeerListener {
             identity,
             join_config,
             last_addresses,
-            copies: self.copies.clone(),
+            inbox: inbox.clone(),
             member_slots,
             peers,
             joiners,
@@ -223,7 +210,7 @@ struct ConnectionRouter {
     identity: Option<Arc<NodeTlsIdentity>>,
     join_config: Arc<ServerConfig>,
     last_addresses: Arc<LastAddresses>,
-    copies: Option<Arc<CopyCheck>>,
+    inbox: Option<Inbox>,
     member_slots: Arc<Semaphore>,
     peers: mpsc::Sender<TlsConnection<CallerNodeId>>,
     joiners: mpsc::Sender<TlsConnection<join::ChannelBinding>>,
@@ -262,8 +249,8 @@ impl ConnectionRouter {
         if only_asks {
             return Ok(());
         }
-        if let (Some(copies), Some(process)) = (&self.copies, process)
-            && copies.is_copy(caller, process, identity).await
+        if let (Some(inbox), Some(process)) = (&self.inbox, process)
+            && copies::is_copy(inbox, caller, process, identity).await
         {
             let why = format!("the caller runs on a copy of the data directory of node {caller}");
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));

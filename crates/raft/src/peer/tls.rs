@@ -72,6 +72,10 @@ impl ProcessId {
         hello.alpn().is_some_and(|mut names| names.any(|name| name.starts_with(QUESTION_PREFIX)))
     }
 
+    pub(super) fn number(self) -> u128 {
+        u128::from_be_bytes(self.0)
+    }
+
     pub(super) fn question(self) -> Vec<u8> {
         [QUESTION_PREFIX, &self.0].concat()
     }
