@@ -151,8 +151,33 @@ def test_both_sides_name_the_other_incarnation():
         def knows(node, other):
             return node.status()["OtherIncarnations"] == [other.status()["Incarnation"]]
 
-        eventually(lambda: all(node.is_ready for node in old), PATIENCE_SECONDS)
+        eventually(lambda: all(node.is_ready for node in old), PATIENCE_SECONDS, cluster.describe)
         for node, other in (recovered, old[0]), (old[0], recovered), (old[1], recovered):
             eventually(partial(knows, node, other), PATIENCE_SECONDS, node.last_words)
             assert node.metric(f'keystead_other_incarnations{{region="{cluster.region}"}}') == 1
             assert node.situations() == ["OtherIncarnation"]
+
+
+@pytest.mark.parametrize("replaced", [1, 3])
+def test_a_fork_is_found_although_the_snapshots_are_older_than_members(replaced):
+    """The two sides do not know each other's node ids, or take them for removed."""
+    with running() as cluster:
+        intact, *rolled_back = cluster.nodes
+        cluster.stop()
+        for node in rolled_back:
+            shutil.copytree(node.data, node.folder / "snapshot")
+        cluster.start()
+        for node in cluster.nodes[:replaced]:
+            assert node.stop() == 0
+            node.empty()
+            cluster.start()
+        new_ciphertext(intact)
+        cluster.stop()
+        for node in rolled_back:
+            node.empty()
+            (node.folder / "snapshot").rename(node.data)
+            node.launch()
+        cluster.settle()
+        intact.launch()
+        for node in cluster.nodes:
+            await_fork(node)

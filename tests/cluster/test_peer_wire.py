@@ -227,7 +227,10 @@ def test_who_was_removed_is_not_listened_to(messages):
         leader.done("cluster", "remove", removed.name)
         cluster.nodes.remove(removed)
         for node in leader, other:
-            for method, request in requests_of(messages).items():
+            requests = requests_of(messages)
+            # It may be one side of a fork, and must be able to learn that.
+            assert members.call(node, certificate, "History", requests.pop("History")).landmarks
+            for method, request in requests.items():
                 with pytest.raises(grpc.RpcError) as caught:
                     members.call(node, certificate, method, request)
                 status = caught.value

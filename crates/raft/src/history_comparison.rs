@@ -19,7 +19,7 @@ use crate::history::Landmark;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::HistoryReport;
-use crate::traits::{ConnectionPurpose, NoAnswer};
+use crate::traits::{ConnectionPurpose, NoAnswer, Peer};
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
 
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,10 +61,23 @@ impl Core {
             let those = |holds: fn(&Option<HistoryReport>) -> bool| -> Vec<NodeId> {
                 answers.iter().filter(|(_, report)| holds(report)).map(|(id, _)| *id).collect()
             };
-            self.note_silent_members(&those(Option::is_none));
+            let silent = those(Option::is_none);
+            self.note_silent_members(&silent);
             let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
             self.hand_over_if_unreachable(&complaining).await;
+            self.compare_with_replacements(&silent).await;
         }
+    }
+
+    /// Asks whichever nodes have the addresses of these members. If a snapshot is older than the
+    /// replacement of a member, the two sides of a fork know other node ids at the same address.
+    async fn compare_with_replacements(&self, silent: &[NodeId]) {
+        let membership = self.membership();
+        let members = membership.nodes().filter(|(id, _)| silent.contains(&NodeId(**id)));
+        let asked = members.map(|(id, member)| async move {
+            self.compare_through(NodeId(*id), &*self.peers.any_node_at(&member.address)).await
+        });
+        future::join_all(asked).await;
     }
 
     /// Compares this node's history with that of each member that answers, and returns the answers.
@@ -79,9 +92,12 @@ impl Core {
 
     /// Returns the member's answer, if there is one.
     pub(crate) async fn compare_with(&self, id: NodeId, member: &Member) -> Option<HistoryReport> {
+        self.compare_through(id, &*self.peers.get(id, member, ConnectionPurpose::Forwarding)).await
+    }
+
+    async fn compare_through(&self, id: NodeId, peer: &dyn Peer) -> Option<HistoryReport> {
         // In this order, and before the question: a leader from `vote` on has the entry `applied`.
         let (applied, vote) = (self.history.last(), self.log.vote());
-        let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
         let report = peer.history(self.has_forked(), REQUEST_TIMEOUT).await.ok()?;
         let leads_without_entry =
             report.leadership.zip(applied).is_some_and(|(leader, applied)| {

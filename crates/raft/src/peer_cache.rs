@@ -24,6 +24,11 @@ impl PeerCache {
         Self { transport, cache: Mutex::new(BTreeMap::new()) }
     }
 
+    /// Returns a new handle for whichever node of this incarnation answers at an address.
+    pub(crate) fn any_node_at(&self, address: &str) -> Box<dyn Peer> {
+        self.transport.peer(None, address, ConnectionPurpose::Forwarding)
+    }
+
     pub(crate) fn get(
         &self,
         id: NodeId,

@@ -331,10 +331,7 @@ impl Peer for GrpcPeer {
     }
 
     async fn history(&self, has_forked: bool, limit: Duration) -> Result<HistoryReport, NoAnswer> {
-        let asked = Asked::History(proto::HistoryRequest { has_forked });
-        let Told::History(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(mismatched_response_error());
-        };
+        let answer = call!(self, history, proto::HistoryRequest { has_forked }, limit)?;
         Ok(convert::decode_history_report(answer)?)
     }
 

@@ -123,11 +123,6 @@ impl PeerService {
                 let digest = digest.map(|digest| Bytes::copy_from_slice(&digest.to_bytes()));
                 Ok(Told::Digest(proto::DigestResponse { digest }))
             }
-            Asked::History(proto::HistoryRequest { has_forked }) => {
-                self.require_member(caller)?;
-                let report = self.inbox.history(has_forked).await.map_err(unavailable)?;
-                Ok(Told::History(convert::encode_history_report(&report)))
-            }
             Asked::Testify(proto::TestifyRequest {}) => {
                 let known = self.inbox.ack_report(caller).await.map_err(unavailable)?;
                 Ok(Told::Testify(convert::encode_ack_report(&known)))
@@ -308,6 +303,15 @@ impl proto::peer_server::Peer for PeerService {
         // A member sends its change to the node that it takes for the leader: do not forward again.
         let answer = self.inbox.change_membership(change, is_member).await;
         Ok(Response::new(convert::encode_change_response(answer)))
+    }
+
+    async fn history(
+        &self,
+        request: Request<proto::HistoryRequest>,
+    ) -> Result<Response<proto::HistoryResponse>, Status> {
+        self.authenticate(&request)?;
+        let report = self.inbox.history(request.get_ref().has_forked).await;
+        Ok(Response::new(convert::encode_history_report(&report.map_err(unavailable)?)))
     }
 
     async fn call(
