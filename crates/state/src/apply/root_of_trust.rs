@@ -103,7 +103,7 @@ pub(super) fn begin_incarnation(
     for id in due {
         if let Some(key) = next.key(&id) {
             // The new date may be beyond those that a leap postpones, so it includes the leaps.
-            let held = key.deletion_at.map(|date| next.view.clock_leaps().postpone(date));
+            let held = key.deletion_at.map(|date| next.view.postponed(date));
             next.put_key(Key { deletion_at: held.max(Some(reprieved)), ..Key::clone(&key) });
         }
     }

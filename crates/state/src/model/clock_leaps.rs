@@ -23,7 +23,7 @@ impl ClockLeap {
     pub const MIN_MS: u64 = 10 * 60_000;
 
     /// A cluster may be off for a long weekend. A longer leap may be a wrong clock's.
-    const LONG_MS: u64 = 5 * UnixMillis::DAY_MS;
+    pub const LONG_MS: u64 = 5 * UnixMillis::DAY_MS;
 
     pub fn start(&self) -> UnixMillis {
         UnixMillis(self.to.0.saturating_sub(self.length_ms))
@@ -41,6 +41,10 @@ impl ClockLeaps {
         self.0.iter().copied()
     }
 
+    pub fn longest_ms(&self) -> u64 {
+        self.iter().map(|leap| leap.length_ms).max().unwrap_or_default()
+    }
+
     /// Returns the end of the first leap that is longer than a weekend.
     pub fn end_of_first_long_leap(&self) -> Option<UnixMillis> {
         self.iter().find(|leap| leap.length_ms > ClockLeap::LONG_MS).map(|leap| leap.to)
@@ -52,10 +56,11 @@ impl ClockLeaps {
     }
 
     /// Returns when a key with this deletion date is deleted. A leap postpones a date if the key
-    /// can have been waiting when the leap began.
-    pub fn postpone(&self, date: UnixMillis) -> UnixMillis {
+    /// can have been waiting when the leap began. Its waiting period may have begun `set_back_ms`
+    /// later than the leap, by a clock that was set back since.
+    pub(crate) fn postpone(&self, date: UnixMillis, set_back_ms: u64) -> UnixMillis {
         self.iter().fold(date, |date, leap| {
-            let was_waiting = date <= leap.start().plus(LONGEST_WAIT_MS);
+            let was_waiting = date <= leap.start().plus(set_back_ms).plus(LONGEST_WAIT_MS);
             if was_waiting { date.plus(leap.length_ms) } else { date }
         })
     }
@@ -77,7 +82,7 @@ impl ClockLeaps {
         }
         let mut leaps = Self::from_iter(self.iter().chain(new));
         while let Some(first) = leaps.0.first()
-            && leaps.postpone(first.start().plus(LONGEST_WAIT_MS)) < now
+            && leaps.postpone(first.start().plus(LONGEST_WAIT_MS), 0) < now
         {
             leaps.0.remove(0);
         }

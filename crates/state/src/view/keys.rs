@@ -131,13 +131,18 @@ impl View {
         self.keys_by_deletion_time
             .iter()
             .take_while(move |(date, _)| *date <= clock)
-            .filter(move |(date, _)| self.clock_leaps().postpone(*date) <= clock)
+            .filter(move |(date, _)| self.postponed(*date) <= clock)
             .map(|(_, id)| *id)
+    }
+
+    /// Returns when a key with this deletion date is deleted.
+    pub(crate) fn postponed(&self, date: UnixMillis) -> UnixMillis {
+        self.clock_leaps().postpone(date, self.clock_set_back_ms())
     }
 
     /// Whether the waiting period of a key has certainly ended.
     pub(crate) fn is_deletion_due(&self, key: &Key) -> bool {
-        key.deletion_at.is_some_and(|date| self.clock_leaps().postpone(date) <= self.clock)
+        key.deletion_at.is_some_and(|date| self.postponed(date) <= self.clock)
     }
 
     /// Returns the keys whose deletion date is `clock` or earlier, also if a leap holds them.

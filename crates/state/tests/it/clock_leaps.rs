@@ -106,6 +106,21 @@ fn after_a_reset_a_key_waits_its_period_and_commands_of_the_wrong_time_move_no_c
 }
 
 #[test]
+fn a_reset_to_a_wrong_time_lets_no_later_leap_delete_a_key() {
+    let mut replica = with_doomed_key(7);
+    reset_time(&mut replica, START_MS - 400 * DAY);
+    let (set_back_ms, leap_ms) = (replica.view.clock_set_back_ms(), 800 * DAY);
+    replica.apply_command(&Command {
+        set_back_ms,
+        leap_ms,
+        ..command(START_MS + 400 * DAY, tick())
+    });
+    assert!(!is_deleted(&mut replica, 1));
+    tick_after_reset(&mut replica, START_MS + 431 * DAY);
+    assert!(is_deleted(&mut replica, 1), "the hold ends by itself");
+}
+
+#[test]
 fn a_reset_ends_all_sessions_and_later_revocations_still_count() {
     let cutoff = |replica: &TestNode| {
         replica.view.account(account(ACCOUNTS[0])).unwrap().sessions_valid_after
