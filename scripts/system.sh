@@ -8,7 +8,7 @@ PROGRAMS_OF_BUILD="g++:g++ libclang:libclang-dev"
 PROGRAMS_OF_FIPS="cmake:cmake go:golang-go perl:perl"
 # shellcheck disable=SC2034
 PROGRAMS_OF_TESTS="git:git python3:python3 venv:python3-venv openssl:openssl pgrep:procps
-  softhsm2-util:softhsm2 pkcs11-tool:opensc tinyproxy:tinyproxy-bin"
+  softhsm2-util:softhsm2 pkcs11-tool:opensc tinyproxy:tinyproxy-bin faketime:faketime"
 ENGINE="dockerd:docker.io docker:docker-cli docker-compose:docker-compose debootstrap:debootstrap
   gpg-agent:gnupg ip:iproute2 curl:curl jq:jq"
 # What the parts of `scripts/test all` need besides.

@@ -5,11 +5,11 @@ use std::path::Path;
 use keystead_crypto::fips;
 use keystead_net::budget;
 use keystead_raft::{Role, Verdict};
+use keystead_types::build_info;
 use metrics::{counter, gauge};
 
 use crate::readiness::{NotReady, Readiness};
 use crate::served_region::ServedRegion;
-use keystead_types::build_info;
 
 /// Sets the gauges to their current values. May block while it reads the free disk space.
 pub(crate) fn refresh(readiness: &Readiness) {
@@ -42,7 +42,6 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let comparison = status.last_state_comparison.as_ref();
     let differing = comparison.map_or(0, |last| last.differing_members().count() as u64);
     let no_majority = comparison.is_some_and(|last| last.verdict() == Verdict::NoMajority);
-    let longest_leap_ms = view.clock_leaps().iter().map(|leap| leap.length_ms).max();
     for (name, value) in [
         ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
         ("keystead_raft_is_leader", u64::from(status.role == Role::Leader)),
@@ -54,7 +53,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         ("keystead_state_diverged", u64::from(status.diverged_at.is_some())),
         ("keystead_state_differing_members", differing),
         ("keystead_state_no_majority", u64::from(no_majority)),
-        ("keystead_clock_leap_seconds", longest_leap_ms.unwrap_or_default() / 1000),
+        ("keystead_clock_leap_seconds", view.clock_leaps().longest_ms() / 1000),
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),

@@ -4,11 +4,10 @@ use std::path::Path;
 
 use keystead_lifecycle::recovery::{RecoveryError, read_doubts};
 use keystead_raft::{DiskVerdict, OpenError};
+use keystead_state::ClockLeap;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-/// A cluster that was off for a weekend needs nobody. The alert has the same limit.
-const LONG_LEAP_SECONDS: u64 = 5 * 86_400;
 const MAX_CLOCK_AHEAD_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +52,7 @@ impl Situation {
                 "The disk of this node was rolled back, and the node refuses to start on it.",
                 "If a majority of the members serves, move the data directory aside and start the \
                  node. Otherwise stop all members, and run `keystead cluster recover` on one that \
-                 was not rolled back.",
+                 was not rolled back. Keep the directory for `keystead cluster salvage`.",
             ),
             Self::Forked => (
                 "The members have different histories, and each may have the only copy of a key.",
@@ -125,7 +124,7 @@ fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<S
     let has = |name: &str| !region[name].is_null();
     let clock = region["Clock"].as_str().and_then(|text| text.parse::<UnixMillis>().ok());
     let is_ahead = clock > Some(now.plus(MAX_CLOCK_AHEAD_MS));
-    let has_leapt = region["UnconfirmedSeconds"].as_u64() > Some(LONG_LEAP_SECONDS);
+    let has_leapt = region["LongestLeapSeconds"].as_u64() > Some(ClockLeap::LONG_MS / 1000);
     let has_other_incarnation = region["OtherIncarnations"].get(0).is_some();
     // The advice for a lost quorum would begin yet another incarnation.
     let is_explained = has("ForkWitness") || has_other_incarnation;

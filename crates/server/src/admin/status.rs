@@ -41,6 +41,7 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         cluster_version: view.cluster_version(),
         clock_ms: view.clock().0,
         leaps_ms: view.clock().0 - view.certain_clock().0,
+        longest_leap_ms: view.clock_leaps().longest_ms(),
         disk_full: status.disk_full,
         failure: status.failure,
         comparison: status
