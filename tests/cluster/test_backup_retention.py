@@ -77,7 +77,11 @@ class Released:
 
 @pytest.fixture
 def released(tmp_path):
-    return Released(tmp_path / "node")
+    """The time since the data was frozen would be a leap of the clock, which holds retention."""
+    released = Released(tmp_path / "node")
+    with started(released.server({})) as node:
+        node.run("root", "rotate-domain-key").check_returncode()
+    return released
 
 
 @contextlib.contextmanager
@@ -131,6 +135,19 @@ def test_a_copy_counts_although_an_old_one_cannot_be_removed(places, released):
         assert old in status["RemovalFailure"]
         assert "cannot remove an old backup" in node.output()
         assert len(files(places.prefix)) == 2
+
+
+def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released, tmp_path):
+    ahead = released.name(1).replace("2020", "2999")
+    places.put(ahead, released.backup, 1)
+    fresh = Server(tmp_path / "fresh", {"": {"region": released.region}}).configure()
+    done = fresh.run("backup", "restore", places.directory, "--yes")
+    assert done.returncode == 1 and f"{ahead} is dated in the future" in done.stderr
+    with started(released.server(places.settings(keep=1))) as node:
+        await_copies(node, known=[ahead])
+    for place in places.all:
+        [kept] = files(place)
+        assert not kept.startswith("2999")
 
 
 def test_only_own_backups_go_also_those_of_a_release(places, released):

@@ -106,7 +106,7 @@ def test_one_command_brings_the_clock_back_and_ends_the_sessions(region):
     assert node.client().describe_key(KeyId=doomed)["KeyMetadata"]["KeyState"] == "PendingDeletion"
     created = node.client().create_key()["KeyMetadata"]["CreationDate"]
     assert abs(created.timestamp() - time.time()) < PATIENCE_SECONDS
-    with refused("InvalidClientTokenId"):
+    with refused("InvalidClientTokenId", status=403):
         before.get_caller_identity()
     new_session(node).get_caller_identity()
     assert '"time"' in node.done("audit", "export", "--operation", "ResetTime")
@@ -117,7 +117,7 @@ def test_a_leap_holds_the_backups_from_before_it(region):
     places = [folder / "backups", folder / "copies"]
     places[1].mkdir()
     settings = {"folder": str(places[0]), "copy_to": [str(places[1])], "every": "1s", "keep": 1}
-    node.settings["backup"] = settings
+    node.own["backup"] = settings
     node.configure()
     node.restart()
 

@@ -13,7 +13,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::backup::{Backup, parse_creation_time};
-use keystead_state::View;
+use keystead_region::clock;
+use keystead_state::{ClockLeap, View};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 /// How many bytes to read from the start of a backup to be sure of getting its whole header.
@@ -44,7 +45,10 @@ impl BackupOwner {
     /// Returns the identity of `node`, or `None` if its state is not initialised yet.
     pub fn from_view(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
-        let leap_end = view.clock_leaps().end_of_first_long_leap();
+        // A node's first backup may come before the command that records the leap.
+        let unrecorded =
+            Some(clock::now()).filter(|now| *now > view.clock().plus(ClockLeap::LONG_MS));
+        let leap_end = view.clock_leaps().end_of_first_long_leap().or(unrecorded);
         Some(Self { cluster, incarnation: view.incarnation(), node, region, leap_end })
     }
 

@@ -109,7 +109,9 @@ impl CopyDestination {
         let last_listing = self.lock();
         let Some(names) = &last_listing.listing else { return vec![self.location.clone()] };
         let all = names.possibly_owned.iter().chain(&names.owned);
-        let old = all.filter(|name| parse_creation_time(name).is_none_or(|made| made <= time));
+        let old = all.filter(|name| {
+            is_dated_ahead(name) || parse_creation_time(name).is_none_or(|made| made <= time)
+        });
         old.map(|name| format!("{}/{name}", self.location.trim_end_matches('/'))).collect()
     }
 
@@ -138,6 +140,12 @@ pub fn parse_creation_time(name: &str) -> Option<SystemTime> {
     let time = [time.get(..2)?, time.get(2..4)?, time.get(4..)?].join(":");
     let made: UnixMillis = format!("{day}T{time}Z").parse().ok()?;
     Some(SystemTime::UNIX_EPOCH + Duration::from_millis(made.0))
+}
+
+/// Whether a backup was named by a clock that was far ahead of this one. It is older than it looks.
+pub fn is_dated_ahead(name: &str) -> bool {
+    let latest = keystead_region::clock::now().plus(UnixMillis::DAY_MS);
+    parse_creation_time(name) > Some(SystemTime::UNIX_EPOCH + Duration::from_millis(latest.0))
 }
 
 #[cfg(test)]

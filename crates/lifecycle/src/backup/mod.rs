@@ -8,7 +8,9 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-pub use destination::{CopyDestination, CopyListing, CopyStatus, S3Location, parse_creation_time};
+pub use destination::{
+    CopyDestination, CopyListing, CopyStatus, S3Location, is_dated_ahead, parse_creation_time,
+};
 pub use format::{Backup, BackupError, BackupInfo, proto, write};
 pub use schedule::{SAMPLES_EXTENSION, Schedule};
 pub use stream::stream;

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::backup::{CopyDestination, CopyListing, Schedule};
+use crate::backup::{CopyDestination, CopyListing, Schedule, is_dated_ahead};
 use futures::future::join_all;
 use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
@@ -98,7 +98,7 @@ async fn copy_and_prune(
         copies.owned.push(target.clone());
     }
     // Names begin with the time, so this sorts the oldest first.
-    copies.owned.sort_unstable();
+    copies.owned.sort_by_cached_key(|name| (!is_dated_ahead(name), name.clone()));
     let counted = copies.owned.iter().filter(|name| !owner.is_held(name));
     let excess = counted.clone().count().saturating_sub(schedule.keep_count.max(1));
     let old = counted.take(excess).take_while(|old| !is_newest(old));
