@@ -128,3 +128,19 @@ def succeeds(call):
         return call()
     except botocore.exceptions.ClientError:
         return False
+
+
+def test_a_recovery_that_fails_after_the_swap_says_that_it_took_effect():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        key = node.client().create_key()["KeyMetadata"]["KeyId"]
+        cluster.stop()
+        # Nobody can rename a mount point.
+        snapshots = node.data / "snapshots"
+        subprocess.run(["mount", "--bind", snapshots, snapshots], check=True)
+        try:
+            done = node.run("cluster", "recover", "--yes")
+        finally:
+            subprocess.run(["umount", snapshots], check=True)
+        assert done.returncode == 0 and "has taken effect" in done.stderr, done.stderr
+        assert node.start().client().describe_key(KeyId=key)

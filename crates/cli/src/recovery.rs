@@ -112,7 +112,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
         "Continue only if the disks of a majority of the nodes are lost. Other nodes can join",
     );
     eprint_line(
-        "again only with empty data directories. Keep theirs until you have checked the result.",
+        "again only with empty data directories. Keep theirs for `keystead cluster salvage`.",
     );
     confirm(*yes, "Make this node the only member of the cluster?")?;
     recover_into_data_dir(&config, source, "RecoverCluster").await
@@ -201,12 +201,15 @@ async fn recover_into_data_dir(
     event.set_parameters(parameters.count("stateIndex", source.view().applied_index()));
     (event.aws_region, event.commit) = (Some(AsText(config.region.clone())), Commit::Unreplicated);
     let is_replicated = source.view().cluster_version() >= AUDIT_VERSION;
-    let RecoveredNode { node, incarnation, old_data_dir } = source.recover_into(
+    let RecoveredNode { node, incarnation, old_data_dir, left_to_do } = source.recover_into(
         &config.data_dir,
         local_member(config, None),
         &seals,
         Some(event.clone()),
     )?;
+    if let Some(advice) = left_to_do {
+        eprint_line(&advice);
+    }
     if !is_replicated && let Err(error) = record_locally(config, event).await {
         eprint_line(&format!("This is not in the audit trail: {error:#}"));
     }

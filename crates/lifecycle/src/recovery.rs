@@ -89,6 +89,8 @@ pub struct RecoveredNode {
     pub incarnation: Incarnation,
     /// The directory that keeps the data from before the recovery, if there was any.
     pub old_data_dir: Option<PathBuf>,
+    /// What the operator must do, because a step after the swap of the stores has failed.
+    pub left_to_do: Option<String>,
 }
 
 impl RecoverySource {
@@ -197,7 +199,7 @@ impl RecoverySource {
     /// version 10 on, `event` becomes the audit record of the recovery.
     ///
     /// # Errors
-    /// See [`RecoveryError`]. An error before the stores are swapped leaves `folder` unchanged.
+    /// See [`RecoveryError`]. An error leaves `folder` unchanged.
     pub fn recover_into(
         mut self,
         folder: &Path,
@@ -234,8 +236,19 @@ impl RecoverySource {
             }
             return Err(error);
         }
-        let old_data_dir = move_snapshots_aside(folder, &aside)?;
-        Ok(RecoveredNode { node: format.node_id, incarnation, old_data_dir })
+        let (old_data_dir, left_to_do) = match move_snapshots_aside(folder, &aside) {
+            Ok(old_data_dir) => (old_data_dir, None),
+            Err(error) => {
+                let advice = format!(
+                    "The recovery has taken effect, but its last step failed: {error}. Move what is \
+                     in {} into {}, and run `sync`.",
+                    folder.join(SNAPSHOTS_DIR).display(),
+                    aside.display()
+                );
+                (Some(aside), Some(advice))
+            }
+        };
+        Ok(RecoveredNode { node: format.node_id, incarnation, old_data_dir, left_to_do })
     }
 
     fn begin_incarnation(
@@ -250,27 +263,38 @@ impl RecoverySource {
         let added =
             seals.iter().filter(known).map(|seal| self.keyring.wrap_root_key(seal, cluster));
         let added = added.collect::<Result<Vec<WrappedRootKey>, _>>()?;
-        let operation = command::Operation::BeginIncarnation(proto::BeginIncarnation {
+        let begin = proto::BeginIncarnation {
             incarnation: incarnation.0,
             add_seals: added.into_iter().map(Into::into).collect(),
-        });
-        let UnixMillis(time_ms) = clock::now();
-        let command = Command {
-            principal: "system".into(),
-            time_ms,
-            // No member has seen the time pass since the state was stored.
-            leap_ms: if ServerClock.test_offset_ms() == 0 { u64::MAX } else { 0 },
-            audit,
-            authorised_at: u64::MAX,
-            version: required_version(&operation),
-            operation: Some(operation),
-            ..Command::default()
         };
-        let index = self.view.applied_index() + 1;
-        match apply(&mut self.view, index, &command)?.outcome.result {
-            Some(outcome::Result::Rejected(no)) => Err(RecoveryError::Rejected(no.reason())),
-            _ => Ok(()),
-        }
+        apply_new_incarnation(&mut self.view, begin, clock::now(), audit)
+    }
+}
+
+/// Applies the first command of an incarnation to a surviving state.
+pub fn apply_new_incarnation(
+    view: &mut View,
+    begin: proto::BeginIncarnation,
+    now: UnixMillis,
+    audit: Option<proto::CommandAudit>,
+) -> Result<(), RecoveryError> {
+    let operation = command::Operation::BeginIncarnation(begin);
+    let command = Command {
+        principal: "system".into(),
+        time_ms: now.0,
+        set_back_ms: view.clock_set_back_ms(),
+        // No member has seen the time pass since the state was stored.
+        leap_ms: if ServerClock.test_offset_ms() == 0 { u64::MAX } else { 0 },
+        audit,
+        authorised_at: u64::MAX,
+        version: required_version(&operation),
+        operation: Some(operation),
+        ..Command::default()
+    };
+    let index = view.applied_index() + 1;
+    match apply(view, index, &command)?.outcome.result {
+        Some(outcome::Result::Rejected(no)) => Err(RecoveryError::Rejected(no.reason())),
+        _ => Ok(()),
     }
 }
 
