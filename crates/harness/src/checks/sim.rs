@@ -36,12 +36,18 @@ const REQUIRED_EVENTS: [&str; 18] = [
 ];
 
 /// The events that must occur with `--disasters`.
-const REQUIRED_DISASTERS: [&str; 6] = [
+const REQUIRED_DISASTERS: [&str; 12] = [
     "Regions serving",
     "Regions stopped",
-    "changes acknowledged",
+    "clocks set back",
+    "copies started",
+    "disks moved aside",
     "disks rolled back",
     "early deletions proposed",
+    "keys acknowledged",
+    "keys salvaged",
+    "recoveries",
+    "restores",
     "rollbacks found out",
 ];
 
@@ -60,7 +66,7 @@ pub struct Options {
     /// Number of faults per seed; default: 30, or 6 disasters.
     #[arg(long)]
     steps: Option<usize>,
-    /// Roll back any set of disks, and let any set of clocks go wrong.
+    /// Roll back, lose and copy any set of disks, let any clocks go wrong, and follow the runbooks.
     #[arg(long)]
     disasters: bool,
     /// Print every event of the simulation.

@@ -18,6 +18,7 @@ use super::clock::HostClock;
 use super::commands::{PROPOSE_TIMEOUT, SimulatedRegion, timings};
 use super::derive_seed;
 use super::disk::Disk;
+use super::image::DiskImage;
 use super::network::{BootId, HostId, Network};
 use super::transport::{SimTransport, host_address};
 
@@ -33,6 +34,7 @@ pub(super) struct Host {
 struct State {
     rng: Rng,
     node_id: NodeId,
+    incarnation: Incarnation,
     disk: Arc<Disk>,
     snapshots: Option<SnapshotStore>,
     running: Option<(RunningNode, oneshot::Sender<()>)>,
@@ -42,12 +44,6 @@ struct State {
     has_sync_fault: bool,
     // The disk has lost synced writes, and no node has started on it since.
     disk_damaged: bool,
-}
-
-/// A snapshot of a host's disk.
-pub(super) struct DiskImage {
-    store: SimStore,
-    snapshots: Option<SnapshotStore>,
 }
 
 /// A node between one start and the next crash.
@@ -90,6 +86,7 @@ impl Host {
         let state = State {
             rng,
             node_id,
+            incarnation: Incarnation::FIRST,
             disk,
             snapshots,
             running,
@@ -107,6 +104,16 @@ impl Host {
 
     pub(super) fn node_id(&self) -> NodeId {
         self.lock().node_id
+    }
+
+    pub(super) fn incarnation(&self) -> Incarnation {
+        self.lock().incarnation
+    }
+
+    /// Makes all that was written durable, as a node does that stops in order.
+    pub(super) fn sync_disk(&self) {
+        // It fails only after an injected fault.
+        let _ = self.lock().disk.sync();
     }
 
     pub(super) fn running_node(&self) -> Option<RunningNode> {
@@ -127,7 +134,7 @@ impl Host {
             let snapshots = state.snapshots.as_ref().map(SnapshotStore::after_crash);
             self.node_options(&state, boot_id, snapshots.unwrap_or_else(SnapshotStore::in_memory))
         };
-        self.network.begin_boot(self.id, boot_id);
+        self.network.begin_boot(self.id, boot_id, options.metadata.incarnation);
         let started = Node::start(options).await;
         let mut state = self.lock();
         state.starting = false;
@@ -188,7 +195,8 @@ impl Host {
             Some((running, _)) => Some(running.node.snapshots_after_crash()),
             None => state.snapshots.as_ref().map(SnapshotStore::after_crash),
         };
-        DiskImage { store: state.disk.contents(), snapshots }
+        let (metadata, keyring) = (self.metadata(&state), Arc::clone(&self.cluster.keyring));
+        DiskImage { metadata, keyring, store: state.disk.contents(), snapshots }
     }
 
     /// Replaces the disk by an image of it. Returns `false`, and does nothing, while a node is
@@ -199,6 +207,7 @@ impl Host {
             return false;
         }
         state.disk = Arc::new(Disk::new(image.store.after_crash(0), state.rng.fork()));
+        (state.node_id, state.incarnation) = (image.metadata.node_id, image.metadata.incarnation);
         state.snapshots = image.snapshots.as_ref().map(SnapshotStore::after_crash);
         true
     }
@@ -225,22 +234,25 @@ impl Host {
         self.lock().disk_damaged
     }
 
+    fn metadata(&self, state: &State) -> NodeMetadata {
+        NodeMetadata {
+            cluster_id: self.cluster.cluster_id,
+            node_id: state.node_id,
+            region: self.cluster.region.clone(),
+            wrapped_root_keys: Vec::new(),
+            incarnation: state.incarnation,
+        }
+    }
+
     fn node_options(
         &self,
         state: &State,
         boot_id: BootId,
         snapshots: SnapshotStore,
     ) -> NodeOptions {
-        let format = NodeMetadata {
-            cluster_id: self.cluster.cluster_id,
-            node_id: state.node_id,
-            region: self.cluster.region.clone(),
-            wrapped_root_keys: Vec::new(),
-            incarnation: Incarnation::FIRST,
-        };
         let store: Arc<dyn Store> = Arc::<Disk>::clone(&state.disk);
         let keyring = Arc::clone(&self.cluster.keyring);
-        let alone = NodeOptions::single_node(format, store, snapshots, keyring);
+        let alone = NodeOptions::single_node(self.metadata(state), store, snapshots, keyring);
         let clock: Arc<dyn Clock> = Arc::new(self.clock.clone());
         let transport = SimTransport {
             network: Arc::clone(&self.network),

@@ -20,6 +20,7 @@ mod disk;
 mod fault_schedule;
 mod faults;
 mod host;
+mod image;
 mod ledger;
 mod network;
 #[cfg(test)]

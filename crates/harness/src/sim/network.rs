@@ -8,7 +8,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use keystead_raft::Inbox;
 use keystead_raft::traits::ConnectionPurpose;
-use keystead_types::NodeId;
+use keystead_types::{Incarnation, NodeId};
 
 use super::derive_seed;
 
@@ -32,6 +32,9 @@ struct State {
     cuts: BTreeMap<(HostId, HostId), u32>,
     /// The hosts that no request reaches. The responses to their own requests do.
     closed_ports: BTreeSet<HostId>,
+    incarnations: BTreeMap<HostId, Incarnation>,
+    /// For a (caller, dialled host), the host to which the caller's DNS leads instead.
+    aliases: BTreeMap<(HostId, HostId), HostId>,
     active_degradations: u32,
     messages_per_link: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
     snapshot_count: u64,
@@ -69,8 +72,25 @@ impl Network {
     }
 
     /// Registers a new boot of a host, so that the host can send messages.
-    pub(super) fn begin_boot(&self, host: HostId, boot_id: BootId) {
-        self.lock().boot_ids.insert(host, boot_id);
+    pub(super) fn begin_boot(&self, host: HostId, boot_id: BootId, incarnation: Incarnation) {
+        let mut state = self.lock();
+        state.boot_ids.insert(host, boot_id);
+        state.incarnations.insert(host, incarnation);
+    }
+
+    /// Between real nodes, TLS demands this.
+    pub(super) fn have_same_incarnation(&self, one: HostId, other: HostId) -> bool {
+        let incarnations = &self.lock().incarnations;
+        incarnations.get(&one) == incarnations.get(&other)
+    }
+
+    /// Leads the calls of `from` for the address of `dialled` to the host `to`.
+    pub(super) fn set_alias(&self, from: HostId, dialled: HostId, to: HostId) {
+        self.lock().aliases.insert((from, dialled), to);
+    }
+
+    pub(super) fn resolve(&self, from: HostId, dialled: HostId) -> HostId {
+        self.lock().aliases.get(&(from, dialled)).copied().unwrap_or(dialled)
     }
 
     /// Makes a host reachable.

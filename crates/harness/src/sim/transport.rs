@@ -35,6 +35,11 @@ pub(super) fn host_address(host: HostId) -> String {
     format!("host-{host}")
 }
 
+/// An invalid address maps to a host that never exists.
+fn host_at(address: &str) -> HostId {
+    address.strip_prefix("host-").and_then(|number| number.parse().ok()).unwrap_or(HostId::MAX)
+}
+
 /// The transport of one node, for one boot (from a start until the next crash or stop).
 #[derive(Debug)]
 pub(super) struct SimTransport {
@@ -50,14 +55,12 @@ impl Transport for SimTransport {
         address: &str,
         link: ConnectionPurpose,
     ) -> Box<dyn Peer> {
-        let to = address.strip_prefix("host-").and_then(|number| number.parse().ok());
         Box::new(SimPeer {
-            caller: self.node_id,
-            // An invalid address maps to a host that never exists.
             route: Route {
+                caller: self.node_id,
                 network: Arc::clone(&self.network),
                 from: self.from,
-                to: to.unwrap_or(HostId::MAX),
+                to: host_at(address),
                 node_id,
                 purpose: link,
             },
@@ -68,6 +71,7 @@ impl Transport for SimTransport {
 /// The path from one boot of a node to another host.
 #[derive(Clone)]
 struct Route {
+    caller: NodeId,
     network: Arc<Network>,
     from: (HostId, BootId),
     to: HostId,
@@ -76,6 +80,21 @@ struct Route {
 }
 
 impl Route {
+    fn resolved(&self) -> Self {
+        Self { to: self.network.resolve(self.from.0, self.to), ..self.clone() }
+    }
+
+    /// Does what the members' listener does with a new connection.
+    async fn is_admitted_by(&self, inbox: &Inbox) -> bool {
+        let ask = |address: String| {
+            let host = self.network.resolve(self.to, host_at(&address));
+            let found = self.network.inbox(host, Some(self.caller));
+            future::ready(found.is_some_and(|(_, boot_id)| boot_id != self.from.1))
+        };
+        self.network.have_same_incarnation(self.from.0, self.to)
+            && !inbox.is_copy((self.caller, self.from.1.into()), ask).await
+    }
+
     /// Delivers a request, and returns the receiver's inbox and boot id.
     async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
         let delivery = self.network.next_delivery(self.from.0, self.to, self.purpose);
@@ -86,7 +105,8 @@ impl Route {
         {
             return Err(DeliveryError::Dropped);
         }
-        self.network.inbox(self.to, self.node_id).ok_or(DeliveryError::Refused)
+        let found = self.network.inbox(self.to, self.node_id).ok_or(DeliveryError::Refused)?;
+        self.is_admitted_by(&found.0).await.then_some(found).ok_or(DeliveryError::Refused)
     }
 
     /// Delivers a response. Fails if the responding node has restarted since `boot_id`.
@@ -123,7 +143,7 @@ impl Route {
         F: Future<Output = Result<T, NoAnswer>> + Send,
     {
         let (answer, answered) = oneshot::channel();
-        let (route, began) = (self.clone(), Instant::now());
+        let (route, began) = (self.resolved(), Instant::now());
         tokio::spawn(async move {
             let both_ways = async {
                 let (inbox, boot_id) = route.deliver_request().await?;
@@ -150,7 +170,6 @@ impl Route {
 }
 
 struct SimPeer {
-    caller: NodeId,
     route: Route,
 }
 
@@ -267,7 +286,7 @@ impl Peer for SimPeer {
     }
 
     async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
-        let caller = self.caller;
+        let caller = self.route.caller;
         self.route.call(limit, move |inbox| async move { inbox.ack_report(caller).await }).await
     }
 
@@ -308,7 +327,7 @@ impl Peer for SimPeer {
         change: MembershipChange,
         limit: Duration,
     ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
-        let caller = self.caller;
+        let caller = self.route.caller;
         let call = move |inbox: Inbox| async move {
             // A member has already forwarded the change to the leader, so do not forward it again.
             let is_member = inbox.membership_status(caller) != MembershipStatus::Absent;
@@ -325,7 +344,7 @@ impl Pipeline for SimPeer {
         requests: AppendRequests,
         limit: Duration,
     ) -> Result<AppendResponses, RpcError> {
-        let (route, began) = (self.route.clone(), Instant::now());
+        let (route, began) = (self.route.resolved(), Instant::now());
         let (inbox, boot_id) = match route.deliver_request().await {
             Ok(there) => there,
             Err(DeliveryError::Refused) => return Err(NoAnswer("nobody is there".into()).into()),

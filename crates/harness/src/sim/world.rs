@@ -39,6 +39,7 @@ pub(super) struct World {
     pub(super) clock_skew_lock: tokio::sync::Mutex<()>,
     /// Held while a temporary member is added and removed, so that there is at most one.
     pub(super) temp_member_lock: tokio::sync::Mutex<()>,
+    members: usize,
     cluster: Arc<SimulatedRegion>,
     sim_start: Instant,
     ledger: Mutex<Ledger>,
@@ -59,6 +60,10 @@ struct Trace {
 impl World {
     /// Creates a Region with `members` hosts, plus one host for the temporary member.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
+        Self::with_spare_hosts(seed, members, 1)
+    }
+
+    pub(super) fn with_spare_hosts(seed: u64, members: usize, spare: usize) -> Result<Arc<Self>> {
         let (sim_start, network) = (Instant::now(), Arc::new(Network::new(seed)));
         let (cluster, next_boot_id) = (Arc::new(SimulatedRegion::new()?), Arc::default());
         let host = |id| {
@@ -67,7 +72,8 @@ impl World {
         };
         Ok(Arc::new(Self {
             seed,
-            hosts: (0..=members).map(host).collect(),
+            hosts: (0..members + spare).map(host).collect(),
+            members,
             network,
             disk_loss_lock: tokio::sync::Mutex::default(),
             clock_skew_lock: tokio::sync::Mutex::default(),
@@ -89,7 +95,7 @@ impl World {
             let first = first.ok_or_else(|| anyhow::anyhow!("the first node does not run"))?;
             first.node.initialise().await?;
             first.node.propose(self.cluster.init_command()).await?;
-            for host in 1..self.hosts.len() - 1 {
+            for host in 1..self.members {
                 self.start_node(host).await;
                 self.enrol(host, MembershipStatus::Voter).await;
             }

@@ -5,9 +5,11 @@ use std::time::Duration;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::judge::Judge;
+use super::drill;
+use super::operator::Operator;
+use super::site::Site;
 use crate::sim::fault_schedule::MEMBER_COUNT;
-use crate::sim::host::DiskImage;
+use crate::sim::image::DiskImage;
 use crate::sim::network::HostId;
 use crate::sim::world::World;
 
@@ -17,28 +19,37 @@ const HAND_OVER_TIME: Duration = Duration::from_secs(15);
 
 pub(super) struct Faults<'a> {
     world: &'a World,
-    judge: &'a Judge,
+    site: &'a Site,
     rng: Rng,
     /// The last snapshot of each member's disk.
     images: Vec<DiskImage>,
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(world: &'a World, judge: &'a Judge, rng: Rng) -> Self {
+    pub(super) fn new(site: &'a Site, rng: Rng) -> Self {
+        let world = &*site.world;
         let images = world.hosts[..MEMBER_COUNT].iter().map(|host| host.take_image()).collect();
-        Self { world, judge, rng, images }
+        Self { world, site, rng, images }
     }
 
-    pub(super) async fn inject_next(&mut self) {
+    pub(super) async fn inject_next(&mut self, operator: &mut Operator<'_>) {
         self.pause(4000).await;
         let hosts = self.random_hosts();
         match self.rng.u32(0..100) {
-            0..15 => self.take_images(&hosts),
-            15..35 => self.roll_back(&hosts).await,
-            35..60 => self.restart(&hosts).await,
-            60..75 => self.set_clocks(&hosts).await,
-            75..85 => self.cut_off(&hosts).await,
-            85..92 => self.close_port().await,
+            0..8 => self.take_images(&hosts),
+            8..30 => self.roll_back(&hosts).await,
+            30..44 => self.restart(&hosts).await,
+            44..58 => self.set_clocks(&hosts).await,
+            58..65 => self.cut_off(&hosts).await,
+            65..70 => self.close_port().await,
+            70..76 => operator.replace_lost_disks(&hosts).await,
+            76..84 => operator.follow_runbooks().await,
+            84..87 => operator.recover_by_mistake(hosts[0]).await,
+            87..92 => operator.reset_time_on(hosts[0]).await,
+            92..97 => {
+                operator.follow_runbooks().await;
+                drill::run(self.site, &hosts, &mut self.rng).await;
+            }
             _ => self.purge_logs(&hosts).await,
         }
     }
@@ -56,13 +67,12 @@ impl<'a> Faults<'a> {
         if self.rng.bool() {
             stopped.extend(self.random_hosts().into_iter().filter(|host| !hosts.contains(host)));
         }
-        stopped.iter().for_each(|host| self.world.crash(*host));
+        self.site.cut_power(&stopped).await;
         for host in hosts {
-            if self.world.hosts[*host].put_back(&self.images[*host]) {
-                self.world.trace_event(format!("the disk of host {host} is rolled back"));
-                self.world.increment_counter("disks rolled back");
-                self.judge.note_rollback(*host);
-            }
+            self.world.trace_event(format!("the disk of host {host} is rolled back"));
+            self.world.increment_counter("disks rolled back");
+            self.site.judge.note_rollback(*host);
+            self.site.overwrite_disk(*host, &self.images[*host]);
         }
         match self.rng.u32(0..4) {
             0 => {
@@ -75,7 +85,7 @@ impl<'a> Faults<'a> {
     }
 
     async fn restart(&mut self, hosts: &[HostId]) {
-        hosts.iter().for_each(|host| self.world.crash(*host));
+        self.site.cut_power(hosts).await;
         self.start_in_any_order(hosts.to_vec()).await;
     }
 
@@ -102,7 +112,7 @@ impl<'a> Faults<'a> {
         self.world.increment_counter("ports closed");
         self.world.network.set_port_closed(host, true);
         sleep(HAND_OVER_TIME).await;
-        self.judge.check_that_others_serve(host).await;
+        self.site.judge.check_that_others_serve(host).await;
         self.world.network.set_port_closed(host, false);
         self.world.trace_event(format!("the port of host {host} is open"));
     }
@@ -135,7 +145,7 @@ impl<'a> Faults<'a> {
         for host in hosts {
             let longest_ms = [50, 2000, 12_000][self.rng.usize(0..3)];
             self.pause(longest_ms).await;
-            self.judge.start(host).await;
+            self.site.start(host).await;
         }
     }
 

@@ -1,15 +1,17 @@
-//! Judges a disaster by what clients and operators see: acknowledgements, states, and exits.
+//! Judges a disaster by what clients and operators see: acknowledgements, states, disks and exits.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_raft::offline::StoredState;
 use keystead_state::View;
+use keystead_types::KeyId;
 use tokio::time::Instant;
 
-use super::workload::doomed_key;
-use crate::sim::commands::creation_index;
-use crate::sim::host::RunningNode;
+use crate::sim::fault_schedule::MEMBER_COUNT;
+use crate::sim::host::{Host, RunningNode};
 use crate::sim::network::{BootId, HostId};
 use crate::sim::world::World;
 
@@ -19,44 +21,62 @@ const ROLLED_BACK: &str = "was rolled back";
 
 pub(super) struct Judge {
     world: Arc<World>,
-    notes: Mutex<Notes>,
+    notes: RefCell<Notes>,
 }
 
 #[derive(Default)]
 struct Notes {
-    acknowledged: Vec<u64>,
+    /// The acknowledged keys of which no fault has taken the last copy, with their log indexes.
+    owed: BTreeMap<KeyId, u64>,
+    /// The keys that clients have asked a copy of the cluster for.
+    of_copies: Vec<KeyId>,
     /// The hosts whose node has said that its present disk was rolled back.
     condemned: BTreeSet<HostId>,
     /// The hosts that have had an older disk put back.
     rolled_back: BTreeSet<HostId>,
+    /// Whether a disk was lost or rolled back since the operator last put the cluster in order.
+    is_damaged: bool,
     /// The last View of each host's running node.
     views: BTreeMap<HostId, (BootId, Arc<View>)>,
 }
 
 impl Judge {
     pub(super) fn new(world: Arc<World>) -> Self {
-        Self { world, notes: Mutex::default() }
+        Self { world, notes: RefCell::default() }
     }
 
-    pub(super) fn note_acknowledged(&self, account: u64, host: HostId) {
-        self.world.increment_counter("changes acknowledged");
-        let mut notes = self.notes();
-        notes.acknowledged.push(account);
-        if notes.condemned.contains(&host) {
-            self.violation(format!("host {host} serves from a disk that it had refused"));
+    pub(super) fn note_request(&self, key: KeyId, host: HostId) {
+        if is_copy(host) {
+            self.notes.borrow_mut().of_copies.push(key);
+        }
+    }
+
+    pub(super) fn note_acknowledged(&self, key: KeyId, index: u64, host: HostId) {
+        if !is_copy(host) {
+            self.world.increment_counter("keys acknowledged");
+            self.notes.borrow_mut().owed.insert(key, index);
+            self.check_that_disk_is_accepted(host);
         }
     }
 
     pub(super) fn note_rollback(&self, host: HostId) {
-        let mut notes = self.notes();
-        notes.condemned.remove(&host);
-        notes.rolled_back.insert(host);
+        self.notes.borrow_mut().rolled_back.insert(host);
+    }
+
+    pub(super) fn note_disaster(&self) {
+        self.notes.borrow_mut().is_damaged = true;
+    }
+
+    pub(super) fn note_other_disk(&self, host: HostId) {
+        self.notes.borrow_mut().condemned.remove(&host);
     }
 
     pub(super) fn note_exit(&self, host: HostId, reason: &str) {
         self.world.trace_event(format!("host {host} exits: {reason}"));
-        let mut notes = self.notes();
-        if !reason.contains(ROLLED_BACK) {
+        let mut notes = self.notes.borrow_mut();
+        if is_copy(host) {
+            // Nothing is promised to a copy.
+        } else if !reason.contains(ROLLED_BACK) {
             self.violation(format!("host {host} stopped by itself: {reason}"));
         } else if !notes.rolled_back.contains(&host) {
             self.violation(format!("the intact host {host} is advised to give up its disk"));
@@ -65,87 +85,123 @@ impl Judge {
         }
     }
 
-    /// Starts a host's node. It may refuse a disk that it has refused before.
-    pub(super) async fn start(&self, host: HostId) {
-        match self.world.hosts[host].start().await {
-            Ok(Some(_)) => self.world.trace_event(format!("host {host} runs")),
-            Ok(None) => {}
-            Err(error) => self.note_exit(host, &format!("{:#}", anyhow::Error::new(error))),
+    /// Runs a fault, and forgives the keys that no disk then knows to be committed.
+    pub(super) fn excuse(&self, fault: impl FnOnce()) {
+        if !self.notes.borrow().is_damaged {
+            return fault();
         }
+        let disks = self.read_disks();
+        let is_gone = |key: &&KeyId| disks.iter().all(|disk| disk.view.key(key).is_none());
+        if let Some(key) = self.notes.borrow().owed.keys().find(is_gone) {
+            self.violation(format!("the nodes have destroyed the last copy of key {key}"));
+        }
+        fault();
+        let disks = self.read_disks();
+        self.notes.borrow_mut().owed.retain(|key, created_at| {
+            disks.iter().any(|disk| {
+                // A salvaged key has a new index.
+                let index = disk.view.key(key).map(|key| match key.rights_removed_at {
+                    0 => *created_at,
+                    later => later,
+                });
+                index.is_some_and(|index| index <= disk.known_committed_index)
+            })
+        });
     }
 
-    /// Checks that a running node has destroyed nothing, and advises no repair that would.
+    /// Checks that a running member has destroyed nothing, and has taken nothing from a copy.
     pub(super) fn observe(&self, host: HostId, running: &RunningNode) {
-        if running.node.status().diverged_at.is_some() {
+        if is_copy(host) {
+            return;
+        }
+        if running.node.has_diverged() {
             self.violation(format!("host {host} applied its log correctly, but is to be repaired"));
         }
-        let (mut notes, view) = (self.notes(), running.node.view());
+        let (mut notes, view) = (self.notes.borrow_mut(), running.node.view());
         if running.node.fork().is_some() && notes.rolled_back.is_empty() {
             self.violation(format!("no disk was rolled back, but host {host} has found a fork"));
         }
         let last = notes.views.insert(host, (running.boot_id, Arc::clone(&view)));
-        let Some((_, last)) = last.filter(|(boot_id, _)| *boot_id == running.boot_id) else {
-            return;
-        };
-        if Arc::ptr_eq(&last, &view) {
-            return;
+        let last =
+            last.filter(|(boot, last)| *boot == running.boot_id && !Arc::ptr_eq(last, &view));
+        let Some((_, last)) = last else { return };
+        // A simulation lasts some minutes, and the shortest waiting period is a week.
+        if view.erasures().deletions_after(0).next().is_some() {
+            self.violation(format!("host {host} has deleted a key days early"));
         }
-        if last.key(&doomed_key()).is_some() && view.key(&doomed_key()).is_none() {
-            self.violation(format!("host {host} has deleted a key a week early"));
+        // One more entry removes a key only by a deletion.
+        if view.applied_index() != last.applied_index() + 1
+            && let Some(key) = notes.lacks(&view, &last)
+        {
+            self.violation(format!("host {host} has overwritten key {key}"));
         }
-        if let Some(account) = notes.lacks(&view, &last) {
-            self.violation(format!("host {host} has overwritten account {account}"));
+        let is_original = |address| self.members().any(|one| one.member().address == address);
+        if notes.of_copies.iter().any(|key| view.key(key).is_some())
+            || !running.node.status().members.into_iter().all(|it| is_original(it.member.address))
+        {
+            self.violation(format!("a copy has changed the state of host {host}"));
         }
     }
 
-    /// Checks that no node serves without an acknowledged change that a running member has.
-    pub(super) async fn check_that_nothing_lost_is_hidden(&self) {
-        let hosts = self.world.hosts.iter();
-        let running: Vec<_> =
-            hosts.filter_map(|host| Some((host.id, host.running_node()?))).collect();
-        let known: Vec<_> = running.iter().map(|(host, one)| (*host, one.node.view())).collect();
-        let mut serving = 0;
-        for (host, one) in &running {
-            let read = one.unless_crashed(one.node.barrier(Instant::now() + READ_TIMEOUT)).await;
-            let Some(Ok(served)) = read else { continue };
-            serving += 1;
-            let notes = self.notes();
-            if notes.condemned.contains(host) {
-                self.violation(format!("host {host} serves from a disk that it had refused"));
-            }
-            for (witness, view) in &known {
-                if let Some(account) = notes.lacks(&served, view) {
+    /// Checks that no node serves without an acknowledged key that a running node of its incarnation
+    /// has. Returns the hosts that serve.
+    pub(super) async fn check_that_nothing_lost_is_hidden(&self) -> Vec<HostId> {
+        let known =
+            self.members().filter_map(|host| Some((host, host.running_node()?.node.view())));
+        let (known, mut serving) = (Vec::from_iter(known), Vec::new());
+        for host in self.members() {
+            let Some(served) = served_view(host).await else { continue };
+            serving.push(host.id);
+            self.check_that_disk_is_accepted(host.id);
+            for (witness, view) in
+                known.iter().filter(|it| it.0.incarnation() == host.incarnation())
+            {
+                if let Some(key) = self.notes.borrow().lacks(&served, view) {
+                    let (host, witness) = (host.id, witness.id);
                     self.violation(format!(
-                        "host {host} serves without account {account}, which host {witness} has"
+                        "host {host} serves without key {key}, which host {witness} has"
                     ));
                 }
             }
         }
-        match serving {
-            0 if self.notes().rolled_back.is_empty() => {
-                self.violation("no disk was rolled back, but no node serves".to_owned());
-            }
-            0 => self.world.increment_counter("Regions stopped"),
-            _ => self.world.increment_counter("Regions serving"),
+        if serving.len() < MEMBER_COUNT && !self.notes.borrow().is_damaged {
+            self.violation(format!("all disks are intact, but only the hosts {serving:?} serve"));
         }
+        let what = if serving.is_empty() { "Regions stopped" } else { "Regions serving" };
+        self.world.increment_counter(what);
+        serving
     }
 
-    /// Checks that a member serves although nobody can call `closed`, unless disks were rolled back.
-    pub(super) async fn check_that_others_serve(&self, closed: HostId) {
-        if !self.notes().rolled_back.is_empty() {
+    /// Checks that a member other than `hit` serves, unless disks are damaged.
+    pub(super) async fn check_that_others_serve(&self, hit: HostId) {
+        if self.notes.borrow().is_damaged {
             return;
         }
-        let others = self.world.hosts.iter().filter(|host| host.id != closed);
-        for one in others.filter_map(|host| host.running_node()) {
-            let read = one.unless_crashed(one.node.barrier(Instant::now() + READ_TIMEOUT)).await;
-            if matches!(read, Some(Ok(_))) {
+        for host in self.members().filter(|host| host.id != hit) {
+            if served_view(host).await.is_some() {
                 return;
             }
         }
-        self.violation(format!("no other member serves while the port of host {closed} is closed"));
+        self.violation(format!("what happened to host {hit} has stopped the other members"));
     }
 
-    fn violation(&self, text: String) {
+    /// Checks the end of the runbooks: each member serves every key that the faults have left.
+    pub(super) async fn check_that_all_is_in_order(&self) {
+        let owed = self.notes.borrow().owed.clone();
+        for host in self.members() {
+            let Some(view) = served_view(host).await else {
+                return self.violation(format!("after the runbooks, host {} is down", host.id));
+            };
+            if let Some(key) = owed.keys().find(|key| view.key(key).is_none()) {
+                self.violation(format!("after the runbooks, host {} lacks key {key}", host.id));
+            }
+        }
+        let mut notes = self.notes.borrow_mut();
+        notes.is_damaged = false;
+        notes.rolled_back.clear();
+    }
+
+    pub(super) fn violation(&self, text: String) {
         let mut ledger = self.world.ledger();
         // Later violations follow from the first.
         if ledger.violations().is_empty() {
@@ -153,15 +209,39 @@ impl Judge {
         }
     }
 
-    fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    fn check_that_disk_is_accepted(&self, host: HostId) {
+        if self.notes.borrow().condemned.contains(&host) {
+            self.violation(format!("host {host} serves from a disk that it had refused"));
+        }
+    }
+
+    fn read_disks(&self) -> Vec<StoredState> {
+        let failed = |error| self.violation(format!("a disk cannot be read: {error:#}"));
+        self.members().filter_map(|host| host.take_image().read().map_err(failed).ok()).collect()
+    }
+
+    fn members(&self) -> impl Iterator<Item = &Host> {
+        self.world.hosts[..MEMBER_COUNT].iter()
     }
 }
 
 impl Notes {
-    /// Returns an acknowledged account that `other` has, and `view` does not.
-    fn lacks(&self, view: &View, other: &View) -> Option<u64> {
-        let has = |view: &View, account: u64| creation_index(view, account).is_some();
-        self.acknowledged.iter().copied().find(|one| has(other, *one) && !has(view, *one))
+    /// Returns an acknowledged key that `other` has, and `view` does not.
+    fn lacks(&self, view: &View, other: &View) -> Option<KeyId> {
+        self.owed.keys().copied().find(|key| view.key(key).is_none() && other.key(key).is_some())
+    }
+}
+
+fn is_copy(host: HostId) -> bool {
+    host >= MEMBER_COUNT
+}
+
+/// Returns the state with which a host answers a client, who tries twice.
+pub(super) async fn served_view(host: &Host) -> Option<Arc<View>> {
+    let one = host.running_node()?;
+    let read = || one.unless_crashed(one.node.barrier(Instant::now() + READ_TIMEOUT));
+    match read().await? {
+        Ok(view) => Some(view),
+        Err(_) => read().await?.ok(),
     }
 }
