@@ -1,5 +1,6 @@
 """What nodes tell of leaders and of a lost quorum."""
 
+import json
 import time
 
 import pytest
@@ -38,6 +39,17 @@ def test_a_new_leader_is_one_line(cluster):
         now = lines(node, "the cluster has a new leader")
         assert len(now) == told + 1
         assert f'"name":"{successor.name}"' in now[-1]
+
+
+def test_the_status_names_the_version_and_the_build_of_each_member(cluster):
+    node = cluster.followers[0]
+    own = json.loads(node.done("status", "--output", "json"))
+    wanted = [(own["Version"], own["Commit"])] * len(cluster.nodes)
+
+    def shown():
+        return [(one.get("Version"), one.get("Commit")) for one in node.members().values()]
+
+    eventually(lambda: shown() == wanted, PATIENCE_SECONDS, cluster.describe)
 
 
 def test_without_a_quorum_nothing_is_changed(cluster):

@@ -75,8 +75,9 @@ def node():
 
 def test_what_was_deleted_on_purpose_must_be_named(node, tmp_path):
     kms, file = node.client(), tmp_path / "backup"
-    key = new_external_key(kms)
-    import_material(kms, key, make_material("SYMMETRIC_DEFAULT"))
+    metadata = new_external_key(kms)
+    import_material(kms, metadata, make_material("SYMMETRIC_DEFAULT"))
+    key = metadata["KeyId"]
     blob = kms.encrypt(KeyId=key, Plaintext=b"secret")["CiphertextBlob"]
     node.done("backup", "create", file)
     kms.delete_imported_key_material(KeyId=key)
