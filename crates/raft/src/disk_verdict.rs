@@ -60,7 +60,8 @@ impl RolledBack {
         format!(
             "it had acknowledged the log up to entry {acknowledged}, but has it only up to \
              {present}. If a majority of the members is intact, move the data directory aside to \
-             let the node join again; otherwise run `keystead cluster recover` on an intact member"
+             let the node join again; otherwise run `keystead cluster recover` on an intact member. \
+             Keep the directory until `keystead cluster salvage` finds nothing in it"
         )
     }
 }
@@ -77,7 +78,8 @@ impl fmt::Display for Fork {
             f,
             "disks of this cluster were rolled back, and its members now have different histories, \
              as {} has shown. Keep every data directory, stop all members, and run `keystead \
-             cluster recover` on the one whose history shall go on",
+             cluster recover` on the one whose history shall go on. `keystead cluster salvage` then \
+             adds the keys of the others",
             self.witness
         )
     }
