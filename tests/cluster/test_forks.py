@@ -6,7 +6,7 @@ import time
 from functools import partial
 
 import pytest
-from cluster import running
+from cluster import Member, running
 from expect import refused
 from node import START_SECONDS, eventually
 
@@ -158,8 +158,8 @@ def test_both_sides_name_the_other_incarnation():
             assert node.situations() == ["OtherIncarnation"]
 
 
-@pytest.mark.parametrize("replaced", [1, 3])
-def test_a_fork_is_found_although_the_snapshots_are_older_than_members(replaced):
+@pytest.mark.parametrize(("replaced", "moves"), [(1, False), (3, False), (1, True)])
+def test_a_fork_is_found_although_the_snapshots_are_older_than_members(replaced, moves):
     """The two sides do not know each other's node ids, or take them for removed."""
     with running() as cluster:
         intact, *rolled_back = cluster.nodes
@@ -170,6 +170,9 @@ def test_a_fork_is_found_although_the_snapshots_are_older_than_members(replaced)
         for node in cluster.nodes[:replaced]:
             assert node.stop() == 0
             node.empty()
+            if moves:
+                node.ports["peers"] = Member(cluster, 9).ports["peers"]
+                node.configure()
             cluster.start()
         new_ciphertext(intact)
         cluster.stop()

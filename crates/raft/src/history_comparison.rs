@@ -6,6 +6,7 @@
 //!
 //! A node believes only answers from the addresses of its members. A copy of the cluster has the
 //! same certificates and soon another history, and its requests must not stop the original.
+//! `crate::fork_claims` has the one exception.
 
 use std::time::Duration;
 
@@ -30,11 +31,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const ATTEMPTS_BEFORE_SNAPSHOT: usize = 3;
 
 impl Core {
-    /// Answers a member. If that member knows of a fork, this node asks back at once.
-    pub(crate) async fn history_report(&self, has_forked: bool) -> Result<HistoryReport, NoAnswer> {
-        if has_forked {
-            self.fork_suspected.notify_one();
-        }
+    pub(crate) async fn history_report(&self) -> Result<HistoryReport, NoAnswer> {
         let mut landmarks = self.history.latest();
         // After a start, only the log has the id of the last command.
         if let Some(last) = landmarks.last_mut().filter(|last| last.proposal.is_none()) {
@@ -62,6 +59,9 @@ impl Core {
                 answers.iter().filter(|(_, report)| holds(report)).map(|(id, _)| *id).collect()
             };
             let silent = those(Option::is_none);
+            if let Some(caller) = self.fork_claims.end_round(&those(Option::is_some), &silent) {
+                self.leave_consensus(Fork { witness: format!("node {caller}") }).await;
+            }
             self.note_silent_members(&silent);
             let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
             self.hand_over_if_unreachable(&complaining).await;
@@ -103,11 +103,25 @@ impl Core {
             report.leadership.zip(applied).is_some_and(|(leader, applied)| {
                 is_at_least(&leader.0, vote) && leader.1 < applied.log_id.index
             });
-        if report.has_forked || leads_without_entry || self.contradicts(&report.landmarks).await {
+        if report.has_forked
+            || leads_without_entry
+            || self.contradicts(&report.landmarks).await
+            || self.leads_without(report.landmarks.last()).await
+        {
             let witness = self.member_names([id].into_iter());
             self.leave_consensus(Fork { witness }).await;
         }
         Some(report)
+    }
+
+    /// Whether a majority still follows this node, although it lacks an entry that a member has
+    /// applied. A member that began with a snapshot has no earlier landmarks that could show that.
+    async fn leads_without(&self, applied: Option<&Landmark>) -> bool {
+        let lacks = || applied.is_some_and(|entry| entry.log_id.index > self.last_index());
+        self.is_leader()
+            && lacks()
+            && self.read_index(self.clock.monotonic() + REQUEST_TIMEOUT).await.is_ok()
+            && lacks()
     }
 
     async fn contradicts(&self, landmarks: &[Landmark]) -> bool {

@@ -205,8 +205,12 @@ impl Inbox {
     }
 
     /// Reports this node's history. `has_forked` says whether the caller knows of a fork.
-    pub async fn history(&self, has_forked: bool) -> Answer<HistoryReport> {
-        self.0.history_report(has_forked).await
+    pub async fn history(&self, caller: NodeId, has_forked: bool) -> Answer<HistoryReport> {
+        if has_forked && !self.is_removed(caller) {
+            self.0.fork_claims.note(caller);
+            self.0.fork_suspected.notify_one();
+        }
+        self.0.history_report().await
     }
 
     /// Returns a snapshot of the current state that includes the given log index.

@@ -23,6 +23,7 @@ mod divergence;
 mod enrol;
 mod erase;
 mod failpoint;
+mod fork_claims;
 mod health;
 mod history;
 mod history_comparison;

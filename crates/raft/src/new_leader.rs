@@ -7,6 +7,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::future;
 use keystead_types::NodeId;
 use tokio::time::{Instant, timeout_at};
 
@@ -57,14 +58,23 @@ impl Core {
         let Some(deadline) = self.leader_check.deadline(vote, self.clock.monotonic()) else {
             return self.leader_check.finish(vote);
         };
-        let (id, membership) = (NodeId(vote.leader_id.node_id), self.membership());
         // After most elections, the leader goes on where this log ends.
-        let continues_log = request.prev_log_id == self.log.last_log_id();
-        if let Some(leader) = membership.membership().get_node(&id.0).filter(|_| !continues_log) {
+        if request.prev_log_id != self.log.last_log_id() {
             // Boxed, so that the future of each later request stays small.
-            let check = Box::pin(async { while !self.check_with_member(id, leader).await {} });
+            let check = Box::pin(self.check_with_leader(NodeId(vote.leader_id.node_id)));
             let _ = timeout_at(deadline, check).await;
         }
         self.leader_check.finish(vote);
+    }
+
+    async fn check_with_leader(&self, id: NodeId) {
+        let membership = self.membership();
+        if let Some(leader) = membership.membership().get_node(&id.0) {
+            while !self.check_with_member(id, leader).await {}
+            return;
+        }
+        // A leader that joined after this log ends has most likely replaced a member.
+        let others = membership.nodes().filter(|(other, _)| **other != self.node_id.0);
+        future::join_all(others.map(|(_, member)| self.check_with_member(id, member))).await;
     }
 }

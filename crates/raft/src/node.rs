@@ -26,6 +26,7 @@ use crate::copies::CopyVerdicts;
 use crate::disk_verdict::{DiskVerdict, RolledBack};
 use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
+use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::inbox::Inbox;
 use crate::leadership::SettledLeadership;
@@ -160,6 +161,7 @@ impl Node {
                 history,
                 fork_suspected: Notify::new(),
                 failed_calls: FailedCalls::default(),
+                fork_claims: ForkClaims::default(),
                 copies: CopyVerdicts::default(),
                 leader_check: LeaderCheck::default(),
                 store,

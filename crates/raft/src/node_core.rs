@@ -18,6 +18,7 @@ use crate::codec::Codec;
 use crate::copies::CopyVerdicts;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
+use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::history::History;
 use crate::leadership::SettledLeadership;
@@ -75,6 +76,7 @@ pub(crate) struct Core {
     pub(crate) history: Arc<History>,
     /// Starts the next comparison of histories early.
     pub(crate) fork_suspected: Notify,
+    pub(crate) fork_claims: ForkClaims,
     pub(crate) copies: CopyVerdicts,
     pub(crate) leader_check: LeaderCheck,
     pub(crate) failed_calls: FailedCalls,

@@ -143,7 +143,7 @@ impl Core {
     }
 
     /// Returns the index at which the log or the state ends, whichever is later.
-    fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         let logged = self.log.last_log_id().map_or(0, |log_id| log_id.index);
         logged.max(self.view_publisher.applied_index().unwrap_or_default())
     }

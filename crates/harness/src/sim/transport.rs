@@ -270,7 +270,10 @@ impl Peer for SimPeer {
     }
 
     async fn history(&self, has_forked: bool, limit: Duration) -> Result<HistoryReport, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.history(has_forked).await }).await
+        let caller = self.route.caller;
+        self.route
+            .call(limit, move |inbox| async move { inbox.history(caller, has_forked).await })
+            .await
     }
 
     async fn fetch_snapshot(

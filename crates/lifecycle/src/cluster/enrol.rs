@@ -67,6 +67,10 @@ pub fn enrol_until_removed<'a>(
             () = staying => {}
             () = call_all_members(region) => {}
         }
+        // The other side of a fork never knew this node, and must not get it as a new member.
+        if region.node().fork().is_some() {
+            return;
+        }
         enrolment.removed.store(true, Ordering::Relaxed);
         tracing::error!(
             "this node was removed from its cluster; move its data directory aside to let it join again"

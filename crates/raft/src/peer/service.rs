@@ -309,8 +309,8 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::HistoryRequest>,
     ) -> Result<Response<proto::HistoryResponse>, Status> {
-        self.authenticate(&request)?;
-        let report = self.inbox.history(request.get_ref().has_forked).await;
+        let caller = self.authenticate(&request)?;
+        let report = self.inbox.history(caller, request.get_ref().has_forked).await;
         Ok(Response::new(convert::encode_history_report(&report.map_err(unavailable)?)))
     }
 
