@@ -55,6 +55,8 @@ def test_two_clocks_that_are_far_ahead_destroy_no_key():
         assert node.situations() == ["ClockLeapt"]
 
         start_later(cluster, cluster.nodes, 0)
+        done = node.run("cluster", "confirm-time", "--yes")
+        assert done.returncode == 1 and "reset-time" in done.stderr
         node.done("cluster", "reset-time", "--yes")
         assert node.situations() == ["Serving"]
         kms.cancel_key_deletion(KeyId=key)

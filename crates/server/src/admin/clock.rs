@@ -14,7 +14,7 @@ use super::errors::{change_failed, failed_precondition};
 
 /// So many of the held keys are named. The message must stay below the limit of gRPC.
 const MAX_NAMED_KEYS: usize = 100;
-/// A clock that is ahead by more than this after a reset has followed wrong clocks again.
+/// If the Region's clock is further ahead of this node's, one of the two is wrong.
 const MAX_AHEAD_MS: u64 = 60_000;
 
 pub(super) fn list_leaps(view: &View) -> ClockLeapsResponse {
@@ -34,6 +34,13 @@ pub(super) async fn confirm(
     region: &RegionServer,
     through_ms: u64,
 ) -> Result<ConfirmTimeResponse, Status> {
+    let (clock, now) = (region.view().clock(), clock::now());
+    if clock > now.plus(MAX_AHEAD_MS) {
+        return Err(failed_precondition(format!(
+            "the Region's clock says {clock}, but this node's says {now}; nothing was changed. If \
+             this node is right, run `keystead cluster reset-time`"
+        )));
+    }
     let confirm = Operation::ConfirmTime(ConfirmTime { through_ms });
     region.propose_system_checked(confirm).await.map_err(change_failed)?;
     Ok(ConfirmTimeResponse {})
