@@ -1,6 +1,8 @@
 """One cluster takes the keys that only a backup or the other side of a fork has."""
 
 import json
+import os
+import shutil
 
 import pytest
 from cluster import running
@@ -89,6 +91,27 @@ def test_what_was_deleted_on_purpose_must_be_named(node, tmp_path):
     assert kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"] == "Disabled"
     kms.enable_key(KeyId=key)
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"secret"
+
+
+def test_a_source_stays_as_it_is_and_its_gaps_are_named(node, tmp_path):
+    key, _ = new_ciphertext(node)
+    node.restart()
+    new_ciphertext(node)
+    node.kill()
+    source = shutil.copytree(node.data, tmp_path / "source", ignore=shutil.ignore_patterns("*.sock"))
+    node.start().client().schedule_key_deletion(KeyId=key)
+
+    def warnings():
+        files = {file: file.stat().st_mtime_ns for file in source.rglob("*")}
+        done = node.run("cluster", "salvage", source)
+        assert done.returncode == 0, done.stderr
+        assert files == {file: file.stat().st_mtime_ns for file in source.rglob("*")}
+        return done.stderr
+
+    said = warnings()
+    assert f"{key} is pending deletion here" in said and "gaps" not in said
+    os.truncate(max(source.glob("db/*.log")), 100)
+    assert "the lists may have gaps" in warnings()
 
 
 def test_bad_sources_and_a_missing_seal_are_refused(node, tmp_path):

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Cursor;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::slice;
 
@@ -12,13 +13,12 @@ use keystead_admin_api::proto::{CreateBackupRequest, SalvageKeyRequest};
 use keystead_config::Config;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_lifecycle::backup::Backup;
-use keystead_lifecycle::boot::{self, DataLocation};
-use keystead_lifecycle::recovery::RecoverySource;
+use keystead_lifecycle::recovery::{RecoverySource, inspect};
 use keystead_lifecycle::salvage::Salvage;
 use keystead_server::admin::AdminSocket;
 use keystead_state::salvage::Loss;
 use keystead_state::{Revocation, SALVAGE_VERSION};
-use keystead_types::{ClusterId, KeyArn, KeyId};
+use keystead_types::{ClusterId, KeyArn, KeyId, UnixMillis};
 use serde_json::{Value, json};
 
 use crate::output::{self, OutputFormat, print_section};
@@ -56,6 +56,12 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let losses = ours.losses(theirs);
     let chosen = choose(&arguments, &losses)?;
     print_comparison(&arguments, &losses, &ours.revocations_in(theirs))?;
+    let wanted = |key: &KeyId| theirs.key(key).is_some_and(|key| key.deletion_at.is_none());
+    for key in ours.deletion_dates_reached(UnixMillis(u64::MAX)).filter(wanted) {
+        eprint_line(&format!(
+            "warning: key {key} is pending deletion here, but not in the source."
+        ));
+    }
     if chosen.is_empty() {
         let hint = if losses.is_empty() { "" } else { " Choose keys with --all or --key-id." };
         eprint_line(&format!("Nothing was added.{hint}"));
@@ -125,11 +131,15 @@ fn open_source(
         let seal = find_seal(&backup.info().wrapped_root_keys, backup.info().cluster)?;
         return Ok(RecoverySource::from_backup(backup, &[seal])?);
     }
-    let node = boot::read_metadata(&DataLocation::Folder(path.to_owned()))?;
-    let node =
-        node.context("it is not the data directory of a node; name one, or a backup file")?;
+    let is_running = UnixStream::connect(path.join(AdminSocket::FILE_NAME)).is_ok();
+    ensure!(!is_running, "a node runs on it: stop it first");
+    let (node, doubts) = inspect(path)?
+        .context("it is not the data directory of a node; name one, or a backup file")?;
+    if doubts.has_lost_data {
+        eprint_line("warning: the source has lost the end of its log, so the lists may have gaps.");
+    }
     let seal = find_seal(&node.wrapped_root_keys, node.cluster_id)?;
-    Ok(RecoverySource::from_data_dir(path, &node, &[seal])?)
+    Ok(RecoverySource::from_copy_of_data_dir(path, &node, &[seal])?)
 }
 
 fn choose<'l>(arguments: &SalvageArguments, losses: &'l [Loss]) -> Result<Vec<&'l Loss>> {

@@ -21,7 +21,7 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_crypto::{CryptoError, random};
 use keystead_raft::peer::join;
-use keystead_raft::traits::{Clock, Column, Store};
+use keystead_raft::traits::{Clock, Store};
 use keystead_raft::{
     DiskVerdict, Member, NodeMetadata, NodeMetadataError, OpenError, RocksStore, RolledBack,
     SnapshotStore, offline,
@@ -103,12 +103,32 @@ impl RecoverySource {
         format: &NodeMetadata,
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
+        let store = Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?);
+        let snapshots = SnapshotStore::open_dir(&folder.join(SNAPSHOTS_DIR))?;
+        Self::from_store(&(store as Arc<dyn Store>), snapshots, format, seals)
+    }
+
+    /// Like [`Self::from_data_dir`], but works in memory and leaves the directory as it is.
+    pub fn from_copy_of_data_dir(
+        folder: &Path,
+        format: &NodeMetadata,
+        seals: &[Seal],
+    ) -> Result<Self, RecoveryError> {
+        let store = Arc::new(RocksStore::open_read_only(&folder.join(DATABASE_DIR))?.to_memory()?);
+        let snapshots = SnapshotStore::read_dir(&folder.join(SNAPSHOTS_DIR))?;
+        Self::from_store(&(store as Arc<dyn Store>), snapshots, format, seals)
+    }
+
+    fn from_store(
+        store: &Arc<dyn Store>,
+        snapshots: SnapshotStore,
+        format: &NodeMetadata,
+        seals: &[Seal],
+    ) -> Result<Self, RecoveryError> {
         let root = seal::unseal(seals, &format.wrapped_root_keys, format.cluster_id);
         let root = root.map_err(RegionError::from)?;
-        let store: Arc<dyn Store> = Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?);
-        let snapshots = SnapshotStore::open_dir(&folder.join(SNAPSHOTS_DIR))?;
         let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
-        let found = offline::read(format, &store, snapshots, Arc::clone(&keyring))?;
+        let found = offline::read(format, store, snapshots, Arc::clone(&keyring))?;
         store.close()?;
         if !found.view.is_initialised() {
             return Err(RecoveryError::NoState);
@@ -173,7 +193,7 @@ impl RecoverySource {
 
     /// Says what the node had recorded against its own state.
     pub fn doubt(&self) -> Option<String> {
-        let offline::Doubts { verdict, diverged_at } = &self.doubts;
+        let offline::Doubts { verdict, diverged_at, .. } = &self.doubts;
         Some(match (verdict, diverged_at) {
             (Some(DiskVerdict::RolledBack(RolledBack { acknowledged, present })), _) => format!(
                 "the disk of this node was rolled back from log entry {acknowledged} to {present}"
@@ -298,15 +318,16 @@ pub fn apply_new_incarnation(
     }
 }
 
-/// Reads what a stopped node has recorded against its own state, and changes nothing. Returns `None`
-/// if the directory belongs to no cluster.
-pub fn read_doubts(folder: &Path) -> Result<Option<offline::Doubts>, RecoveryError> {
+/// Reads who a stopped node is and what it has recorded against its own state, and changes nothing.
+/// Returns `None` if the directory belongs to no cluster.
+pub fn inspect(folder: &Path) -> Result<Option<(NodeMetadata, offline::Doubts)>, RecoveryError> {
     let database = folder.join(DATABASE_DIR);
     if !database.try_exists()? {
         return Ok(None);
     }
-    let store: Arc<dyn Store> = Arc::new(RocksStore::read_column(&database, Column::RaftMeta)?);
-    Ok(NodeMetadata::read(&*store)?.map(|_| offline::Doubts::read(&store)).transpose()?)
+    let store: Arc<dyn Store> = Arc::new(RocksStore::open_read_only(&database)?);
+    let Some(node) = NodeMetadata::read(&*store)? else { return Ok(None) };
+    Ok(Some((node, offline::Doubts::read(&store)?)))
 }
 
 /// Lists the old data in `folder` that was set aside by a recovery or by a divergence repair.

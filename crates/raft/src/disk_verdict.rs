@@ -78,8 +78,8 @@ impl fmt::Display for Fork {
             f,
             "disks of this cluster were rolled back, and its members now have different histories, \
              as {} has shown. Keep every data directory, stop all members, and run `keystead \
-             cluster recover` on the one whose history shall go on. `keystead cluster salvage` then \
-             adds the keys of the others",
+             cluster recover --choose-this-state` on the one whose history shall go on. `keystead \
+             cluster salvage` then adds the keys of the others",
             self.witness
         )
     }

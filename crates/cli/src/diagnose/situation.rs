@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use keystead_lifecycle::recovery::{RecoveryError, read_doubts};
+use keystead_lifecycle::recovery::{RecoveryError, inspect};
 use keystead_raft::{DiskVerdict, OpenError};
 use keystead_state::ClockLeap;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
+/// With less, a full disk is the likely reason why a node has stopped.
+const MIN_FREE_BYTES: u64 = 1 << 20;
 const MAX_CLOCK_AHEAD_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,11 +41,16 @@ impl Situation {
             Self::Sealed => ("The node waits for a seal.", "Run `keystead unseal`."),
             Self::NoQuorum => (
                 "The node knows no leader.",
-                "Start the missing members with their disks. Only if the disks of a majority are \
-                 lost, stop all members and run `keystead cluster recover` on the one with the \
-                 highest `Last log entry` in `keystead status`.",
+                "Start the missing members with their disks. If they run, compare their clocks, and \
+                 look for refused connections in the log. Only if the disks of a majority are lost, \
+                 stop all members and run `keystead cluster recover` on the one with the highest \
+                 `Last log entry` in `keystead status`. Keep every data directory.",
             ),
-            Self::NotReady => ("The node serves no requests.", "`keystead status` says why."),
+            Self::NotReady => (
+                "The node serves no requests.",
+                "`keystead status` says why. If members refuse each other's certificates, a clock is \
+                 wrong, or disks are from before `rotate-authority`: keep every data directory.",
+            ),
             Self::DiskFull => (
                 "The node takes no changes, because its disk is almost full.",
                 "Free some space, but delete nothing in the data directory.",
@@ -57,12 +64,14 @@ impl Situation {
             Self::Forked => (
                 "The members have different histories, and each may have the only copy of a key.",
                 "Keep every data directory. Stop all members, and run `keystead cluster recover \
-                 --choose-this-state` on one that was not rolled back. Then add the keys of the \
-                 others with `keystead cluster salvage`.",
+                 --choose-this-state` on one that was not rolled back; `keystead backup compare` \
+                 shows what each has. Then add the keys of the others with `keystead cluster salvage`.",
             ),
             Self::Diverged => (
                 "The state of this node differs from the majority's.",
-                "Run `keystead cluster repair` while the node runs. It keeps a copy of this state.",
+                "If the other members run a release before 0.4.0, upgrade one: their disks may have \
+                 been rolled back. Otherwise run `keystead cluster repair` while the node runs. It \
+                 keeps a copy of this state for `keystead cluster salvage`.",
             ),
             Self::OtherIncarnation => (
                 "Nodes from before and after a recovery or a restore run side by side.",
@@ -87,11 +96,13 @@ impl Situation {
             Self::Damaged => (
                 "The database of this node is damaged.",
                 "Move the data directory aside. If other members serve, start the node to let it \
-                 join. Otherwise run `keystead backup restore`.",
+                 join. Otherwise run `keystead cluster recover` on an intact member, or else \
+                 `keystead backup restore`.",
             ),
             Self::NoAnswer => (
                 "The node is stopped or hangs. It has recorded no fault of its disk.",
-                "Start it with `keystead server`, which checks the disk and asks the members.",
+                "If the cluster was recovered or restored without it, move its data directory aside. \
+                 Start it with `keystead server`, which checks the disk and asks the members.",
             ),
             Self::Unknown => (
                 "The node does not answer, and its data directory cannot be read.",
@@ -116,7 +127,10 @@ pub fn find(status: &Value, data_dir: &Path, now: UnixMillis) -> Vec<Situation> 
         Some(false) => Some(Situation::Starting),
         None => None,
     };
-    let found: Vec<_> = of_disk(data_dir).into_iter().chain(waits).collect();
+    let free = rustix::fs::statvfs(data_dir).ok().filter(|disk| disk.f_blocks > 0);
+    let free = free.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    let full = free.is_some_and(|free| free < MIN_FREE_BYTES).then_some(Situation::DiskFull);
+    let found: Vec<_> = of_disk(data_dir).into_iter().chain(full).chain(waits).collect();
     if found.is_empty() { vec![Situation::NoAnswer] } else { found }
 }
 
@@ -143,10 +157,11 @@ fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<S
 }
 
 fn of_disk(data_dir: &Path) -> Option<Situation> {
-    match read_doubts(data_dir) {
-        Ok(Some(doubts)) => match doubts.verdict {
+    match inspect(data_dir) {
+        Ok(Some((_, doubts))) => match doubts.verdict {
             Some(DiskVerdict::RolledBack(_)) => Some(Situation::RolledBack),
             Some(DiskVerdict::Forked(_)) => Some(Situation::Forked),
+            None if doubts.has_lost_data => Some(Situation::Damaged),
             None => doubts.diverged_at.map(|_| Situation::Diverged),
         },
         Ok(None) => Some(Situation::Empty),

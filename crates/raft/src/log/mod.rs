@@ -69,6 +69,15 @@ struct State {
     removal_count: u64,
 }
 
+/// Whether the log of a stopped node ends before what the node has acknowledged, or is damaged.
+pub(crate) fn has_lost_data(store: &Arc<dyn Store>) -> bool {
+    let checked = State::read(&**store).and_then(|state| {
+        let found = Watermark { vote: state.vote, last_log_id: state.last };
+        WatermarkStore::open(Arc::clone(store), found)
+    });
+    checked.is_err()
+}
+
 impl LogStore {
     /// Loads the log from the store.
     ///

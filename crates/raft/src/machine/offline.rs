@@ -42,13 +42,19 @@ pub struct Doubts {
     pub verdict: Option<DiskVerdict>,
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
+    /// Whether the log lacks entries that the node has noted as acknowledged.
+    pub has_lost_data: bool,
 }
 
 impl Doubts {
-    /// Needs only the column `RaftMeta`, and no seal.
+    /// Needs no seal, and writes nothing.
     pub fn read(store: &Arc<dyn Store>) -> io::Result<Self> {
         let diverged_at = Divergence::load(Arc::clone(store))?.mark().map(|mark| mark.index);
-        Ok(Self { verdict: DiskVerdict::read(&**store)?, diverged_at })
+        Ok(Self {
+            verdict: DiskVerdict::read(&**store)?,
+            diverged_at,
+            has_lost_data: log::has_lost_data(store),
+        })
     }
 }
 

@@ -60,21 +60,32 @@ impl RocksStore {
         Ok(Self { path: path.to_owned(), db, watermark })
     }
 
-    /// Copies one column into memory. This takes no lock and writes nothing, so a node may start.
-    pub fn read_column(path: &Path, column: Column) -> Result<MemStore, OpenError> {
-        let failed =
-            |error: io::Error| OpenError::Io { path: path.to_owned(), reason: error.to_string() };
-        let options =
-            database_options().map_err(|error| failed(io::Error::other(error.to_string())))?;
-        let names = Column::ALL.map(Column::name);
-        let db = DB::open_cf_for_read_only(&options, path, names, false);
-        let db = db.map_err(|error| open_error(path, &error))?;
-        let (copy, mut batch) = (MemStore::new(), Batch::default());
-        for row in db.iterator_cf(cf_handle(&db, column).map_err(failed)?, IteratorMode::Start) {
-            let (key, value) = row.map_err(|error| open_error(path, &error))?;
-            batch.put(column, key.into_vec(), value.into_vec());
-        }
-        copy.write(batch).map_err(failed)?;
+    /// Opens the store as it is now. This takes no lock and writes nothing, so a node may start.
+    pub fn open_read_only(path: &Path) -> Result<Self, OpenError> {
+        let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
+        // First, so that the watermark of a node that starts is not ahead of the database.
+        let watermark = WatermarkFile::read_once(&path.join(WATERMARK_FILE))
+            .map_err(|error| failed(error.to_string()))?;
+        let options = database_options().map_err(|error| failed(error.to_string()))?;
+        let db = DB::open_cf_for_read_only(&options, path, Column::ALL.map(Column::name), false);
+        let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
+        Ok(Self { path: path.to_owned(), db, watermark })
+    }
+
+    /// Copies all rows into memory.
+    pub fn to_memory(&self) -> io::Result<MemStore> {
+        let copy = MemStore::new();
+        self.with_db(|db| {
+            for column in Column::ALL {
+                for row in db.iterator_cf(cf_handle(db, column)?, IteratorMode::Start) {
+                    let ((key, value), mut batch) =
+                        (row.map_err(io::Error::other)?, Batch::default());
+                    batch.put(column, key.into_vec(), value.into_vec());
+                    copy.write(batch)?;
+                }
+            }
+            Ok(())
+        })?;
         Ok(copy)
     }
 

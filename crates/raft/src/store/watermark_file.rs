@@ -13,21 +13,33 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// The file holds the length of the contents, a prefix of their SHA-256, and the contents.
 #[derive(Debug)]
-pub(super) struct WatermarkFile {
-    file: File,
+pub(super) enum WatermarkFile {
+    Open(File),
+    ReadOnce(Option<Vec<u8>>),
 }
 
 impl WatermarkFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(Self { file })
+        Ok(Self::Open(file))
+    }
+
+    /// Keeps the present contents, for a store that is only read.
+    pub(super) fn read_once(path: &Path) -> io::Result<Self> {
+        match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::ReadOnce(None)),
+            file => Self::Open(file?).read().map(Self::ReadOnce),
+        }
     }
 
     /// Returns the contents, or `None` if the file is new or damaged.
     pub(super) fn read(&self) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = [0; 2 + CHECKSUM_BYTES + MAX_BYTES];
-        let read = self.file.read_at(&mut bytes, 0)?;
+        let read = match self {
+            Self::Open(file) => file.read_at(&mut bytes, 0)?,
+            Self::ReadOnce(contents) => return Ok(contents.clone()),
+        };
         let marker = bytes[..read].split_first_chunk::<2>().and_then(|(length, rest)| {
             let (check, rest) = rest.split_first_chunk::<CHECKSUM_BYTES>()?;
             let marker = rest.get(..usize::from(u16::from_be_bytes(*length)))?;
@@ -44,8 +56,9 @@ impl WatermarkFile {
         let length = u16::try_from(marker.len()).ok().filter(|_| marker.len() <= MAX_BYTES);
         let length = length.ok_or_else(|| io::Error::other("the note is too long"))?;
         let bytes = [&length.to_be_bytes()[..], &checksum(marker), marker].concat();
-        self.file.write_all_at(&bytes, 0)?;
-        if durably { self.file.sync_data() } else { Ok(()) }
+        let Self::Open(file) = self else { return Err(io::ErrorKind::ReadOnlyFilesystem.into()) };
+        file.write_all_at(&bytes, 0)?;
+        if durably { file.sync_data() } else { Ok(()) }
     }
 }
 

@@ -47,6 +47,8 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         comparison: status
             .last_state_comparison
             .as_ref()
+            // After a fork, the majority may be the side that was rolled back.
+            .filter(|_| status.fork.is_none())
             .map(|last| last.verdict().as_str().to_owned()),
         compared: status.last_state_comparison.map(|last| last.index),
         diverged: status.diverged_at,

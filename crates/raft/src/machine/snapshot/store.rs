@@ -65,6 +65,21 @@ impl SnapshotStore {
         Ok(Self { dir: Some(folder.to_owned()), current, draft_lock: Mutex::new(()) })
     }
 
+    /// Returns a store in memory with the newest intact snapshot of a directory, which stays as it is.
+    pub fn read_dir(folder: &Path) -> io::Result<Self> {
+        let mut found = Vec::new();
+        if folder.try_exists()? {
+            for entry in fs::read_dir(folder)? {
+                let path = entry?.path();
+                if path.extension().is_some_and(|suffix| suffix == EXTENSION) {
+                    found.extend(open_file(&path).filter(|kept| kept.is_intact(folder)));
+                }
+            }
+        }
+        let newest = found.into_iter().max_by_key(StoredSnapshot::last_log_id);
+        Ok(Self { current: Mutex::new(newest), ..Self::in_memory() })
+    }
+
     pub fn in_memory() -> Self {
         Self { dir: None, current: Mutex::new(None), draft_lock: Mutex::new(()) }
     }
