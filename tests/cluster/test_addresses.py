@@ -77,8 +77,9 @@ def test_one_name_for_all_members(named):
 
 def test_new_nodes_of_one_name():
     with unformed({"": {"name": "twin"}, "cluster": {"expect": 3}}) as cluster:
-        for file in ("join.secret", "seal.key"):
-            (cluster.folder / file).write_bytes(secrets.token_bytes(32))
+        files = {"join.secret": secrets.token_hex().encode(), "seal.key": secrets.token_bytes(32)}
+        for file, contents in files.items():
+            (cluster.folder / file).write_bytes(contents)
             (cluster.folder / file).chmod(0o400)
         for node in cluster.nodes:
             node.configure()
