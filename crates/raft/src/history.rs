@@ -8,16 +8,15 @@
 //! After a rollback, the same node may even lead the same term again, and repeat the log ids. So a
 //! node also keeps the random id of each leader's first command.
 
-use std::cmp::Ordering;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use openraft::EntryPayload;
 use prost::Message;
 
+use crate::landmark::Landmark;
 use crate::proto_codec::{LogIdProto, ProtoCodec};
 use crate::traits::{Batch, Column, Store};
-use crate::types::{Entry, LogId};
+use crate::types::LogId;
 
 /// The key of the row in the column `raft_meta` that stores the landmarks.
 const LANDMARKS_ROW_KEY: [u8; 1] = [0x0a];
@@ -25,39 +24,6 @@ const LANDMARKS_ROW_KEY: [u8; 1] = [0x0a];
 const MAX_KEPT: usize = 1024;
 /// How many of its latest landmarks a node shows to another one.
 const MAX_SHOWN: usize = 16;
-
-/// A log entry, without its contents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Landmark {
-    pub(crate) log_id: LogId,
-    /// The random id of the entry's command, if it has one and it is known.
-    pub(crate) proposal: Option<[u8; 16]>,
-}
-
-impl Landmark {
-    pub(crate) fn of_entry(entry: &Entry) -> Self {
-        let proposal = match &entry.payload {
-            EntryPayload::Normal(proposal) => Some(proposal.id),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
-        };
-        Self { log_id: entry.log_id, proposal }
-    }
-
-    pub(crate) fn of_log_id(log_id: LogId) -> Self {
-        Self { log_id, proposal: None }
-    }
-
-    /// Whether no log can have both entries. Along a log, the leaders only grow.
-    pub(crate) fn contradicts(&self, other: &Self) -> bool {
-        let leaders = self.log_id.leader_id.cmp(&other.log_id.leader_id);
-        match self.log_id.index.cmp(&other.log_id.index) {
-            Ordering::Equal => {
-                leaders.is_ne() || self.proposal.zip(other.proposal).is_some_and(|(a, b)| a != b)
-            }
-            indexes => leaders == indexes.reverse(),
-        }
-    }
-}
 
 /// The landmarks of the entries that this node has applied.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use openraft::ServerState;
 use tokio::time::{sleep, timeout};
 
 use crate::disk_verdict::{DiskVerdict, Fork};
-use crate::history::Landmark;
+use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::HistoryReport;

@@ -28,6 +28,8 @@ mod health;
 mod history;
 mod history_comparison;
 mod inbox;
+mod landmark;
+mod leader_contact;
 mod leadership;
 mod log;
 mod machine;

@@ -4,46 +4,13 @@
 //! out of reach. The leader's first requests would then hand Raft a commit index of another history,
 //! or show the leader a log that has shrunk. Raft assumes that neither happens.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-
 use futures::future;
 use keystead_types::NodeId;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use crate::history_comparison::is_at_least;
 use crate::node_core::Core;
-use crate::types::{AppendRequest, Vote};
-
-/// How long a leader that does not answer is kept waiting.
-const PATIENCE: Duration = Duration::from_secs(2);
-
-/// The latest leader, and until when its requests wait for the check.
-#[derive(Debug, Default)]
-pub(crate) struct LeaderCheck(Mutex<Option<(Vote, Option<Instant>)>>);
-
-impl LeaderCheck {
-    /// Returns the deadline of the check, unless that is done. The first call begins the check.
-    fn deadline(&self, leader: Vote, now: Instant) -> Option<Instant> {
-        let mut latest = self.lock();
-        if latest.is_none_or(|(known, _)| known != leader) {
-            *latest = Some((leader, Some(now + PATIENCE)));
-        }
-        latest.and_then(|(_, deadline)| deadline).filter(|deadline| now < *deadline)
-    }
-
-    fn is_done(&self, leader: Vote) -> bool {
-        *self.lock() == Some((leader, None))
-    }
-
-    fn finish(&self, leader: Vote) {
-        *self.lock() = Some((leader, None));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(Vote, Option<Instant>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+use crate::types::AppendRequest;
 
 impl Core {
     /// Returns when the request may go on to `admit_entries`, which knows the result.

@@ -29,12 +29,12 @@ use crate::erase::{self, EraseError};
 use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::inbox::Inbox;
+use crate::leader_contact::{FailedCalls, LeaderCheck};
 use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, MachineDropSignal};
 use crate::member::Member;
 use crate::network::NetworkFactory;
-use crate::new_leader::LeaderCheck;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
@@ -45,7 +45,6 @@ use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
 use crate::traits::{Clock, ConnectionPurpose, Store, Transport};
 use crate::types::TypeConfig;
-use crate::unreachable_leader::FailedCalls;
 
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a cluster's only voter may take to apply its log when it starts.

@@ -21,11 +21,11 @@ use crate::divergence::Divergence;
 use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::history::History;
+use crate::leader_contact::{FailedCalls, LeaderCheck};
 use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
-use crate::new_leader::LeaderCheck;
 use crate::peer::ClusterIdentity;
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
@@ -36,7 +36,6 @@ use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
 use crate::traits::{Archive, Clock, Entropy, MemberService, Store};
 use crate::types::{StoredMembership, TypeConfig};
-use crate::unreachable_leader::FailedCalls;
 
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,

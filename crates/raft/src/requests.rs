@@ -3,7 +3,7 @@
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
-use crate::history::Landmark;
+use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::types::{LogId, StoredMembership, Vote};
 

@@ -4,26 +4,14 @@
 //! nobody stands for election. But followers call the leader for each request. They tell it so in
 //! their answers when it compares histories.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keystead_types::NodeId;
-use tokio::time::Instant;
 
 use crate::node_core::Core;
 
 /// How long all calls must have failed until a follower complains.
 const COMPLAINT_DELAY: Duration = Duration::from_secs(3);
-
-/// The leader whose last answer this node has missed, and since when it has missed all.
-#[derive(Debug, Default)]
-pub(crate) struct FailedCalls(Mutex<Option<(NodeId, Instant)>>);
-
-impl FailedCalls {
-    fn lock(&self) -> MutexGuard<'_, Option<(NodeId, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Core {
     /// Takes the members that did not answer in a round of calls.

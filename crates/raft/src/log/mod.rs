@@ -24,7 +24,7 @@ use openraft::{LogState, RaftLogReader};
 
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
-use crate::history::Landmark;
+use crate::landmark::Landmark;
 use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
