@@ -24,6 +24,8 @@ CALLERS = 6
 PATIENCE_SECONDS = 30
 # Callers work so long before and after each step.
 PAUSE_SECONDS = 0.5
+# An upgrade is no disaster.
+ALARMS = ("rolled back", "serves no requests", "runs on a copy", "another incarnation", "hands over")
 
 
 class Load:
@@ -120,6 +122,11 @@ def run(release, full):
             kms = cluster.nodes[number % len(cluster.nodes)].client()
             if number % 20 == 0 and kms.decrypt(CiphertextBlob=blob)["Plaintext"] != key.encode():
                 load.failures.append(f"{key} is lost")
+        for node in cluster.nodes:
+            log = node.output()
+            load.failures += [f"{node.name}: {alarm}" for alarm in ALARMS if alarm in log]
+            if node.status().get("UnconfirmedSeconds"):
+                load.failures.append(f"{node.name} has seen the clock leap")
         return load.calls, load.failures
 
 
