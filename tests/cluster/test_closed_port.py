@@ -27,5 +27,7 @@ def test_a_leader_that_nobody_can_call_hands_over():
         eventually(is_recorded, PATIENCE_SECONDS, cluster.describe)
         leader.lead()
         firewall.cut()
-        eventually(lambda: any(node.leads for node in followers), PATIENCE_SECONDS, cluster.describe)
+        eventually(
+            lambda: any(node.leads for node in followers), PATIENCE_SECONDS, cluster.describe
+        )
         assert all(node.client().create_key() for node in followers)

@@ -98,7 +98,9 @@ def test_a_source_stays_as_it_is_and_its_gaps_are_named(node, tmp_path):
     node.restart()
     new_ciphertext(node)
     node.kill()
-    source = shutil.copytree(node.data, tmp_path / "source", ignore=shutil.ignore_patterns("*.sock"))
+    source = shutil.copytree(
+        node.data, tmp_path / "source", ignore=shutil.ignore_patterns("*.sock")
+    )
     node.start().client().schedule_key_deletion(KeyId=key)
 
     def warnings():
