@@ -59,10 +59,9 @@ impl ClockLeaps {
     /// can have been waiting when the leap began. Its waiting period may have begun `set_back_ms`
     /// later than the leap, by a clock that was set back since.
     pub(crate) fn postpone(&self, date: UnixMillis, set_back_ms: u64) -> UnixMillis {
-        self.iter().fold(date, |date, leap| {
-            let was_waiting = date <= leap.start().plus(set_back_ms).plus(LONGEST_WAIT_MS);
-            if was_waiting { date.plus(leap.length_ms) } else { date }
-        })
+        let is_earlier =
+            |leap: &ClockLeap| leap.start().plus(set_back_ms).plus(LONGEST_WAIT_MS) < date;
+        self.iter().skip_while(is_earlier).fold(date, |date, leap| date.plus(leap.length_ms))
     }
 
     /// Returns the parts of the leaps that are before `time`.

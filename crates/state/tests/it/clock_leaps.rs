@@ -61,6 +61,17 @@ fn a_key_that_is_scheduled_after_a_long_leap_waits_only_its_period() {
 }
 
 #[test]
+fn more_leaps_than_the_state_keeps_shorten_no_waiting_period() {
+    let mut replica = with_doomed_key(7);
+    for _ in 0..100 {
+        replica.leap(400 * DAY);
+        assert!(!is_deleted(&mut replica, 1));
+    }
+    replica.advance_clock(7 * DAY);
+    assert!(is_deleted(&mut replica, 1));
+}
+
+#[test]
 fn commands_that_name_the_same_leap_count_it_once() {
     let mut replica = with_doomed_key(7);
     replica.leap(DAY);
