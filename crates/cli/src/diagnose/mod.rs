@@ -6,6 +6,7 @@ mod machine;
 mod program;
 mod situation;
 
+use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -62,6 +63,10 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     });
     scrub(&mut report, &redacted);
     output::print_object(true, &report)?;
+    // A script may collect both streams, and expect only JSON.
+    if !io::stderr().is_terminal() {
+        return Ok(());
+    }
     for found in report["Node"]["Situations"].as_array().into_iter().flatten() {
         let [name, meaning, next] =
             ["Name", "Meaning", "Next"].map(|part| found[part].as_str().unwrap_or_default());
