@@ -25,7 +25,7 @@ PATIENCE_SECONDS = 30
 # Callers work so long before and after each step.
 PAUSE_SECONDS = 0.5
 # An upgrade is no disaster.
-ALARMS = ("rolled back", "serves no requests", "runs on a copy", "another incarnation", "hands over")
+ALARMS = ("rolled back", "serves no requests", "on a copy", "another incarnation", "hands over")
 
 
 class Load:

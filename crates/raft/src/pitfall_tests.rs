@@ -302,6 +302,7 @@ async fn commit_index_from_a_later_term_is_ignored() {
     let node =
         Node::start(NodeOptions::single_node(format, store, snapshots, keyring)).await.unwrap();
     let inbox = node.peer_request_handler();
+    node.core.rollback_guard.mark_compared();
     inbox.record_acks(&BTreeMap::new(), 0).await.unwrap();
     let append = |indexes: Range<u64>, leader_commit| AppendRequest {
         vote: Vote::new_committed(1, 1),

@@ -329,6 +329,8 @@ mod tests {
         for after in 1..5000 {
             assert_eq!(region.propose(after, [3_600_000; 3]), START.plus(after));
         }
+        let soon = region.started_at + Duration::from_secs(5);
+        region.time.observe(unreset(region.clock), NO_SHIFT, soon);
         let after = millis(LEAP_DELAY) + 1;
         let proposed = region.propose(after, [3_600_000; 3]);
         assert_eq!(proposed, START.plus(after + HOUR_MS));
