@@ -181,6 +181,7 @@ def test_a_fork_is_found_although_the_snapshots_are_older_than_members(replaced,
             (node.folder / "snapshot").rename(node.data)
             node.launch()
         cluster.settle()
+        new_ciphertext(rolled_back[0])
         intact.launch()
         for node in cluster.nodes:
             await_fork(node)

@@ -92,7 +92,14 @@ impl Core {
 
     /// Returns the member's answer, if there is one.
     pub(crate) async fn compare_with(&self, id: NodeId, member: &Member) -> Option<HistoryReport> {
-        self.compare_through(id, &*self.peers.get(id, member, ConnectionPurpose::Forwarding)).await
+        let acknowledged = self.acked_indexes.index_of(id);
+        let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
+        let report = self.compare_through(id, &*peer).await?;
+        // A member that leads has passed its own check, although it lacks what it acknowledged.
+        if report.leadership.is_some_and(|(_, last_index)| last_index < acknowledged) {
+            self.leave_consensus(Fork { witness: self.member_names([id].into_iter()) }).await;
+        }
+        Some(report)
     }
 
     async fn compare_through(&self, id: NodeId, peer: &dyn Peer) -> Option<HistoryReport> {
