@@ -92,12 +92,13 @@ def test_a_cut_log_is_found_out_though_nobody_else_knows():
     with running() as cluster:
         leader, (ignorant, witness) = cluster.await_leader(), cluster.followers
         ignorant.pause()
+        log = max(witness.data.rglob("*.log"), key=lambda file: file.stat().st_mtime)
+        size = log.stat().st_size
         key = leader.client().create_key()["KeyMetadata"]["KeyId"]
         for node in (leader, witness):
             node.kill()
         ignorant.resume()
-        log = max(witness.data.rglob("*.log"), key=lambda file: file.stat().st_mtime)
-        log.write_bytes(log.read_bytes()[:-4000])
+        log.write_bytes(log.read_bytes()[:size])
         witness.launch()
         eventually(lambda: not witness.is_running, START_SECONDS, witness.last_words)
         assert (
