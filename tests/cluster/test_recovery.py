@@ -271,7 +271,7 @@ class TestRecovered:
         recovered.disk.rename(old.data)
         old.launch()
         eventually(
-            lambda: "the certificate names no node" in survivor.output(),
+            lambda: "the node belongs to incarnation" in survivor.output(),
             PATIENCE_SECONDS,
             old.last_words,
         )
