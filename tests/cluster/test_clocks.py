@@ -208,13 +208,16 @@ def test_one_wrong_clock(region, role, attack):
             watch.left for watch in watches
         ):
             region.turn(wrong, ATTACKS[attack](passed))
+            before = region.now()
             for caller in callers:
                 tag = {"TagKey": "a", "TagValue": str(passed)}
                 caller.ok("TagResource", {"KeyId": key.id, "Tags": [tag]})
             for watch in watches:
                 watch.look()
             for node in cluster.nodes:
-                off.append(abs(region.now() - replicated(node)))
+                # The clock shows the time of the last change, however long the calls since took.
+                clock = replicated(node)
+                off.append(max(before - clock, clock - region.now()))
         eventually(lambda: leader.metric(OFFSET) > 2, 30, lambda: "no alert would fire")
     finally:
         region.turn(wrong, 0)
