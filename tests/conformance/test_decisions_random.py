@@ -23,6 +23,7 @@ SEED = int(os.environ.get("KEYSTEAD_SEED", "0")) or random.randrange(1, 2**32)
 TRUST = trust(actions=["sts:AssumeRole", "sts:TagSession", "sts:SetSourceIdentity"])
 BYPASS = {"BypassPolicyLockoutSafetyCheck": True}
 CONTEXT = {"team": "red", "other": "x"}
+ANSWERS = ("allow", "explicit-deny", "implicit-deny")
 GRANTED = ["Encrypt", "Decrypt", "DescribeKey"]
 
 
@@ -192,10 +193,16 @@ def decided(answer):
     return answer.code == "OK", " with an explicit deny in " in answer.message
 
 
+def needs_more(counts):
+    """Some seeds need further rounds until each answer has come often enough."""
+    rarest = min(counts[answer] for answer in ANSWERS)
+    return counts.total() < DECISIONS * (1 if rarest * 12 > DECISIONS else 10)
+
+
 def test_the_node_decides_as_the_naive_evaluator(quiet_node, naive):
     chosen, wire, people = random.Random(SEED), Json(quiet_node), People(quiet_node)
     counts, told, having, differences = Counter(), Counter(), Counter(), []
-    while sum(counts.values()) < DECISIONS:
+    while needs_more(counts):
         current = Round(people, chosen)
         for asking in current.callers():
             for operation, body, context in current.requests():
@@ -217,5 +224,5 @@ def test_the_node_decides_as_the_naive_evaluator(quiet_node, naive):
     print(f"with a boundary, a session policy, a tag: {dict(having)}; {dict(told)}")
     assert not differences, f"seed {SEED}: {len(differences)} differ, first {differences[0]}"
     # What mostly comes out the same way tells little.
-    for answer in ("allow", "explicit-deny", "implicit-deny"):
+    for answer in ANSWERS:
         assert counts[answer] * 12 > DECISIONS, counts
