@@ -33,6 +33,7 @@ mod revocations;
 mod rows;
 pub mod salvage;
 mod stored;
+mod strict_archive;
 mod transition;
 mod view;
 /// Commands, outcomes and stored records, generated from `proto/keystead/state/v1`.
@@ -43,8 +44,8 @@ pub mod proto {
 
 pub use apply::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, UnknownCommand, apply,
-    required_version,
+    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
+    UnknownCommand, apply, required_version,
 };
 pub use audit::Audit;
 pub use differences::Difference;
@@ -65,6 +66,7 @@ pub use quotas::Quotas;
 pub use records::UnreadableState;
 pub use revocations::Revocation;
 pub use rows::{ROW_TAGS, RowChange};
+pub use strict_archive::{StrictArchive, UnarchivedMaterial};
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 
 /// Limits that depend on stored data, so that only the state machine can enforce them.

@@ -104,7 +104,7 @@ pub struct ViewLoader {
 impl ViewLoader {
     /// Starts a View that includes the log up to the index `applied`.
     pub fn new(applied: u64) -> Self {
-        Self { view: View { applied_index: applied, ..View::default() }, ..Self::default() }
+        Self { view: View::empty().with_applied_index(applied), ..Self::default() }
     }
 
     pub fn parser(&self) -> RowParser {

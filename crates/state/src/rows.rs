@@ -4,8 +4,8 @@
 use std::ops::RangeInclusive;
 
 use keystead_types::{
-    AccessKeyId, AccountId, AliasName, GrantId, GroupId, KeyId, NodeId, OidcProviderId, PolicyId,
-    Region, RoleId, UnixMillis, UserId,
+    AccessKeyId, AccountId, AliasName, GrantId, GroupId, KeyId, MaterialId, NodeId, OidcProviderId,
+    PolicyId, Region, RoleId, UnixMillis, UserId,
 };
 
 /// The tag bytes that the state's row keys may begin with. The others are reserved for the store.
@@ -49,6 +49,8 @@ pub(crate) const KEY_STORE: u8 = 0x2F;
 pub(crate) const AUDIT: u8 = 0x30;
 pub(crate) const CHANGE_RECORD: u8 = 0x31;
 pub(crate) const ANCHOR: u8 = 0x32;
+pub(crate) const STRICT_ARCHIVE: u8 = 0x33;
+pub(crate) const UNARCHIVED_MATERIAL: u8 = 0x34;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]
@@ -166,6 +168,15 @@ pub(crate) fn change_record(number: u64) -> Vec<u8> {
 
 pub(crate) fn anchor(origin: &str) -> Vec<u8> {
     row_key(ANCHOR, &[&name_hash(origin)])
+}
+
+pub(crate) fn strict_archive() -> Vec<u8> {
+    vec![STRICT_ARCHIVE]
+}
+
+pub(crate) fn unarchived_material(key: &KeyId, material: &MaterialId) -> Vec<u8> {
+    let material = name_hash(&material.to_string());
+    row_key(UNARCHIVED_MATERIAL, &[&[u8::from(key.is_multi_region())], key.bytes(), &material])
 }
 
 /// Returns the first 16 bytes of a name's SHA-256. The hash shows only whether two names are equal.

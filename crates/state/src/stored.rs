@@ -11,6 +11,7 @@ use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
 use crate::records;
 use crate::request_results::ResultChunk;
+use crate::strict_archive::UnarchivedMaterial;
 use crate::transition::Transition;
 use crate::view::View;
 use crate::{proto, rows};
@@ -33,7 +34,7 @@ pub(crate) struct RecordKind {
 }
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-const KINDS: [RecordKind; 28] = [
+const KINDS: [RecordKind; 30] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -392,6 +393,30 @@ const KINDS: [RecordKind; 28] = [
             to_rows(view.audit.anchors(), |one| rows::anchor(&one.origin), Message::encode_to_vec)
         },
         load: Some(|into, _, value| decode(value).map(|anchor| into.put_anchor(anchor))),
+    },
+    RecordKind {
+        tag: rows::STRICT_ARCHIVE,
+        name: "strict archive",
+        rows: |view| {
+            let record = view.strict_archive.record.as_deref();
+            to_rows(record, |_| rows::strict_archive(), Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|record| into.put_strict_archive(record))),
+    },
+    RecordKind {
+        tag: rows::UNARCHIVED_MATERIAL,
+        name: "unarchived material",
+        rows: |view| {
+            to_rows(
+                view.strict_archive.unarchived(),
+                |one| rows::unarchived_material(&one.key, &one.material),
+                |one| one.to_record().encode_to_vec(),
+            )
+        },
+        load: Some(|into, _, value| {
+            into.put_unarchived(UnarchivedMaterial::from_record(decode(value)?)?);
+            Some(())
+        }),
     },
 ];
 

@@ -1,6 +1,7 @@
 //! Applies one command to a View. Each command has one function, grouped by topic.
 
 mod aliases;
+mod archive;
 mod audit;
 mod clock;
 mod cluster;
@@ -39,7 +40,8 @@ use crate::view::View;
 
 pub use versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, required_version,
+    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
+    required_version,
 };
 
 #[derive(Debug)]
@@ -72,6 +74,9 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
         return Err(unknown);
     }
     let uninitialised = (!view.is_initialised()).then(|| view.with_applied_index(index));
+    if !archive::is_bookkeeping(command, operation) {
+        view.last_change_index = index;
+    }
     let mut next = Transition::new(view, index);
     next.command_tag = request_results::short_request_id(command);
     clock::advance(&mut next, command);
@@ -165,6 +170,8 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ConfirmTime(op) => clock::confirm(next, op),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),
+        Operation::SetStrictArchive(op) => archive::set_strict(next, op),
+        Operation::ConfirmArchived(op) => archive::confirm(next, op),
         Operation::Tick(_) => Ok(done()),
         Operation::CreateUser(op) => iam::users::create(next, at, op),
         Operation::CreateGroup(op) => iam::groups::create(next, op),

@@ -43,6 +43,8 @@ pub(super) const ATOMIC_REWRAP_VERSION: u32 = 11;
 pub const PRESIGNED_RETRY_VERSION: u32 = 11;
 /// From this cluster version, an operator can add keys from another history of the cluster.
 pub const SALVAGE_VERSION: u32 = 11;
+/// From this cluster version, new key material can wait for the archive.
+pub const STRICT_ARCHIVE_VERSION: u32 = 11;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -54,6 +56,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::RaiseVersion(op) => op.version,
         Operation::ConfirmTime(_) | Operation::ResetTime(_) => CLOCK_LEAP_VERSION,
         Operation::SalvageKey(_) => SALVAGE_VERSION,
+        Operation::SetStrictArchive(_) | Operation::ConfirmArchived(_) => STRICT_ARCHIVE_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

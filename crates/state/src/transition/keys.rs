@@ -21,6 +21,7 @@ impl Transition<'_> {
         if let Some(old) = &old {
             self.propagate_shared_change(&old.key, &mut key);
         }
+        self.withhold_new_material(old.as_ref().map(|old| &*old.key), &key);
         let old_hash = old.as_ref().map(|old| old.hash).unwrap_or_default();
         let hash = self.replace_row(rows::key(&key.id), old_hash, records::encode_key(&key));
         match old {

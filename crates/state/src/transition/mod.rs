@@ -5,6 +5,7 @@ mod audit;
 mod iam;
 mod keys;
 mod regions;
+mod strict_archive;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -31,6 +31,7 @@ use crate::model::{
     StoredCa, WrappedRootKey,
 };
 use crate::request_results::ResultChunk;
+use crate::strict_archive::StrictArchive;
 
 pub(crate) use cursors::PeerCursors;
 pub use directory::PolicyUse;
@@ -42,6 +43,7 @@ pub use principals::PrincipalPolicies;
 #[derive(Debug, Clone, Default)]
 pub struct View {
     pub(crate) applied_index: u64,
+    pub(crate) last_change_index: u64,
     pub(crate) digest: StateDigest,
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) cluster_hash: RowHash,
@@ -65,6 +67,7 @@ pub struct View {
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
     pub(crate) audit: Audit,
+    pub(crate) strict_archive: StrictArchive,
     pub(crate) forwarded_calls: ForwardedCalls,
     pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
@@ -98,6 +101,12 @@ impl View {
         self.applied_index
     }
 
+    /// Returns an index after which the log has only bookkeeping, such as the use of keys. It is not
+    /// stored, so members may differ in it, and `apply` must not read it.
+    pub fn last_change_index(&self) -> u64 {
+        self.last_change_index
+    }
+
     /// Returns the digest of the state. Members that applied the same entries have equal digests.
     pub fn digest(&self) -> StateDigest {
         self.digest
@@ -106,7 +115,7 @@ impl View {
     /// Returns this state after a log entry that changes nothing (a blank or membership entry).
     #[must_use]
     pub fn with_applied_index(&self, applied: u64) -> Self {
-        Self { applied_index: applied, ..self.clone() }
+        Self { applied_index: applied, last_change_index: applied, ..self.clone() }
     }
 
     pub fn is_initialised(&self) -> bool {
@@ -185,6 +194,10 @@ impl View {
 
     pub fn audit(&self) -> &Audit {
         &self.audit
+    }
+
+    pub fn strict_archive(&self) -> &StrictArchive {
+        &self.strict_archive
     }
 
     pub fn account(&self, id: AccountId) -> Option<&Account> {

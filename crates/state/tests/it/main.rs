@@ -31,4 +31,5 @@ mod roles;
 mod rotation;
 mod salvage;
 mod services;
+mod strict_archive;
 mod versions;

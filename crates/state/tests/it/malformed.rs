@@ -250,6 +250,12 @@ fn any_operation() -> impl Strategy<Value = Operation> {
             true => Operation::ResetTime(proto::ResetTime { to_ms: time }),
             false => Operation::ConfirmTime(proto::ConfirmTime { through_ms: time }),
         }),
+        1 => (any::<u64>(), any::<Option<bool>>()).prop_map(|(number, strict)| match strict {
+            Some(strict) => {
+                Operation::SetStrictArchive(proto::SetStrictArchive { node_id: number, strict })
+            }
+            None => Operation::ConfirmArchived(proto::ConfirmArchived { through: number }),
+        }),
         1 => any_record_key_uses(),
         1 => (any::<u64>(), any::<u64>()).prop_map(|(node_id, through)| {
             Operation::RecordErased(proto::RecordErased { node_id, through })
