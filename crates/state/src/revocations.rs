@@ -29,6 +29,17 @@ impl View {
         let mut search = Search { ours: self, theirs: other, found: Vec::new() };
         self.all_keys(None).for_each(|key| search.key(key));
         self.accounts().for_each(|account| search.account(account));
+        for ours in self.wrapped_root_keys() {
+            match other.wrapped_root_keys().iter().find(|it| it.seal_id == ours.seal_id) {
+                Some(theirs) if theirs.epoch().ok() > ours.epoch().ok() => {
+                    search.add("root key of seal", &ours.seal_id, "rotated");
+                }
+                None if other.clock() >= self.clock() => {
+                    search.add("seal", &ours.seal_id, "missing")
+                }
+                _ => {}
+            }
+        }
         search.found
     }
 }
