@@ -31,9 +31,17 @@ pub struct RolledBack {
 /// Members have committed different entries at the same log index.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Fork {
-    /// The name of the member whose answer showed that.
+    /// The name of the member whose answer showed that, or the location of an archive.
     #[prost(string, tag = "1")]
     pub witness: String,
+    #[prost(bool, tag = "2")]
+    pub is_archive: bool,
+}
+
+impl Fork {
+    pub(crate) fn shown_by(member: String) -> Self {
+        Self { witness: member, is_archive: false }
+    }
 }
 
 impl DiskVerdict {
@@ -74,6 +82,16 @@ impl fmt::Display for RolledBack {
 
 impl fmt::Display for Fork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_archive {
+            return write!(
+                f,
+                "this cluster was rolled back: its archive in {} has changes that it lacks. Stop \
+                 all members, move their data directories aside, and run `keystead backup restore` \
+                 with that place. Keep the directories until `keystead cluster salvage` finds \
+                 nothing in them",
+                self.witness
+            );
+        }
         write!(
             f,
             "disks of this cluster were rolled back, and its members now have different histories, \

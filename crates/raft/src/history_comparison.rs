@@ -60,7 +60,7 @@ impl Core {
             };
             let silent = those(Option::is_none);
             if let Some(caller) = self.fork_claims.end_round(&those(Option::is_some), &silent) {
-                self.leave_consensus(Fork { witness: format!("node {caller}") }).await;
+                self.leave_consensus(Fork::shown_by(format!("node {caller}"))).await;
             }
             self.note_silent_members(&silent);
             let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
@@ -97,7 +97,7 @@ impl Core {
         let report = self.compare_through(id, &*peer).await?;
         // A member that leads has passed its own check, although it lacks what it acknowledged.
         if report.leadership.is_some_and(|(_, last_index)| last_index < acknowledged) {
-            self.leave_consensus(Fork { witness: self.member_names([id].into_iter()) }).await;
+            self.leave_consensus(Fork::shown_by(self.member_names([id].into_iter()))).await;
         }
         Some(report)
     }
@@ -116,7 +116,7 @@ impl Core {
             || self.leads_without(report.landmarks.last()).await
         {
             let witness = self.member_names([id].into_iter());
-            self.leave_consensus(Fork { witness }).await;
+            self.leave_consensus(Fork::shown_by(witness)).await;
         }
         Some(report)
     }
@@ -131,7 +131,7 @@ impl Core {
             && lacks()
     }
 
-    async fn contradicts(&self, landmarks: &[Landmark]) -> bool {
+    pub(crate) async fn contradicts(&self, landmarks: &[Landmark]) -> bool {
         if self.history.contradicts(landmarks.iter().copied()) {
             return true;
         }
@@ -193,7 +193,7 @@ impl Core {
         self.rollback_guard.fork().is_some()
     }
 
-    async fn leave_consensus(&self, fork: Fork) {
+    pub(crate) async fn leave_consensus(&self, fork: Fork) {
         if !self.rollback_guard.mark_forked(fork.clone()) {
             return;
         }

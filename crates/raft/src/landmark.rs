@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 
 use openraft::EntryPayload;
+use openraft::vote::RaftLeaderId;
 
-use crate::types::{Entry, LogId};
+use crate::types::{Entry, LeaderId, LogId};
 
 /// A log entry, without its contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +16,23 @@ pub struct Landmark {
 }
 
 impl Landmark {
+    pub fn new(index: u64, (term, node): (u64, u64), command_id: Option<[u8; 16]>) -> Self {
+        Self { log_id: LogId::new(LeaderId::new(term, node), index), proposal: command_id }
+    }
+
+    pub fn index(&self) -> u64 {
+        self.log_id.index
+    }
+
+    /// Returns the term and the node id of the entry's leader.
+    pub fn leader(&self) -> (u64, u64) {
+        (self.log_id.leader_id.term, self.log_id.leader_id.node_id)
+    }
+
+    pub fn command_id(&self) -> Option<[u8; 16]> {
+        self.proposal
+    }
+
     pub(crate) fn of_entry(entry: &Entry) -> Self {
         let proposal = match &entry.payload {
             EntryPayload::Normal(proposal) => Some(proposal.id),

@@ -16,6 +16,7 @@ mod blocking;
 mod cluster_identity;
 mod codec;
 mod commit_index_guard;
+mod committed_log;
 mod copies;
 mod disk;
 mod disk_verdict;
@@ -50,6 +51,7 @@ mod pitfall_tests;
 mod proposal_queue;
 mod propose;
 mod proto_codec;
+mod read_holds;
 mod removed_members;
 mod repair;
 mod requests;
@@ -69,7 +71,9 @@ mod time;
 pub mod traits;
 mod types;
 mod unreachable_leader;
+mod witness;
 
+pub use committed_log::CommittedEntry;
 pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
 pub use disk_verdict::{DiskVerdict, Fork, RolledBack};
 pub use divergence::{Comparison, Verdict};
@@ -77,11 +81,13 @@ pub use erase::EraseError;
 #[cfg(feature = "failpoints")]
 pub use failpoint::CRASH_POINTS;
 pub use inbox::Inbox;
+pub use landmark::Landmark;
 pub use machine::{SnapshotStore, offline};
 pub use member::Member;
 pub use node::{InitialiseError, Node, StartError};
 pub use node_metadata::{FORMAT_VERSION, NodeMetadata, NodeMetadataError};
 pub use options::{NodeOptions, ReadConsistency, Timings};
+pub use read_holds::ReadHold;
 pub use repair::{RepairError, RepairReport};
 pub use requests::{
     AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,

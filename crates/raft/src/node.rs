@@ -17,7 +17,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::background;
 use crate::blocking::run_maybe_blocking;
@@ -39,6 +39,7 @@ use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
+use crate::read_holds::ReadHolds;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
@@ -85,6 +86,7 @@ pub struct Node {
     pub(crate) core: Arc<Core>,
     pub(crate) transport: Arc<dyn Transport>,
     read_consistency: ReadConsistency,
+    pub(crate) read_holds: Arc<ReadHolds>,
     tasks: Vec<JoinHandle<()>>,
     state_machine_stop_signal: Mutex<Option<MachineDropSignal>>,
 }
@@ -172,7 +174,14 @@ impl Node {
                 (background::spawn(&core, &options.timings), options.read_consistency);
             tasks.push(tokio::spawn(writing));
             let state_machine_stop_signal = Mutex::new(Some(ended));
-            Ok(Self { core, transport, read_consistency: reads, tasks, state_machine_stop_signal })
+            Ok(Self {
+                core,
+                transport,
+                read_consistency: reads,
+                read_holds: Arc::default(),
+                tasks,
+                state_machine_stop_signal,
+            })
         })
     }
 
@@ -207,6 +216,7 @@ impl Node {
     /// [`ReadConsistency::Bounded`], the View may be out of date by up to the configured duration.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let ReadConsistency::Bounded(bound) = self.read_consistency
+            && self.read_holds.is_empty()
             && self.core.out_of_service().is_none()
             && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
@@ -222,6 +232,21 @@ impl Node {
 
     /// Like [`Node::barrier`], but never returns an outdated View, even if reads are `Bounded`.
     pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
+        if !self.read_holds.is_empty() {
+            Box::pin(self.wait_for_witness(deadline)).await?;
+        }
+        self.barrier_despite_holds(deadline).await
+    }
+
+    async fn wait_for_witness(&self, deadline: Instant) -> Result<(), Unavailable> {
+        // Report a missing quorum as that.
+        self.barrier_despite_holds(deadline).await?;
+        let released = timeout_at(deadline, self.read_holds.wait_until_empty()).await;
+        released.map_err(|_| Unavailable::AwaitsWitness)
+    }
+
+    /// Like [`Node::strict_barrier`], for the caller of [`Node::hold_reads`].
+    pub async fn barrier_despite_holds(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let Some(reason) = self.core.out_of_service() {
             return Err(reason);
         }

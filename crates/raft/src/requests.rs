@@ -21,6 +21,8 @@ pub enum Unavailable {
     Diverged,
     #[error("disks of the cluster were rolled back, and an operator must choose its history")]
     Forked,
+    #[error("the node has just started, and still compares its state with the archive")]
+    AwaitsWitness,
 }
 
 /// The node that received the request is not the leader, or has no quorum.

@@ -117,6 +117,11 @@ impl LogStore {
         reader.try_get_log_entries(index..=index).await.ok()?.first().map(Landmark::of_entry)
     }
 
+    /// Returns the first few megabytes of the entries in `[start, end)` that are not purged.
+    pub(crate) async fn read_chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        LogReader::new(Arc::clone(&self.shared)).limited_get_log_entries(start, end).await
+    }
+
     /// Returns the vote. It changes before this node grants a later one, or follows a later leader.
     pub(crate) fn vote(&self) -> Option<Vote> {
         *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner)
