@@ -14,8 +14,8 @@ use keystead_state::View;
 
 use crate::call::Call;
 use crate::operations::{Operation, Plan, SelectText};
-use crate::request_steps;
 use crate::service::Kms;
+use crate::{propose, request_steps};
 
 /// The input of an operation, not validated yet.
 pub enum Input<M> {
@@ -153,6 +153,9 @@ where
                 output
             }
         };
+        if O::ADDS_MATERIAL {
+            propose::wait_for_archive(&call).await?;
+        }
         O::audit_response(&call, &output, event);
         request_steps::complete_audit_event(&call, unsafe_use, event);
         if O::RULES.required_usage.is_some() {

@@ -23,6 +23,7 @@ pub async fn create(call: &Call<'_>, pending: &PendingManagedKey) -> Result<Arc<
         return Err(messages::internal().into());
     };
     let id = created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;
+    propose::wait_for_archive(call).await?;
     let view = call.region.view();
     Ok(view.key(&id).ok_or_else(messages::internal)?.clone())
 }

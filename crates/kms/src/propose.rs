@@ -1,5 +1,7 @@
 //! Proposes commands to the Raft log, and converts their rejections to API errors.
 
+use std::sync::atomic::Ordering;
+
 use keystead_access::author::{Author, StateChange};
 use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
@@ -43,6 +45,12 @@ pub fn command(call: &Call<'_>, operation: StateChange) -> Result<Command, Error
 /// Like [`submit_allowing_rejection`], for the result of [`command`].
 pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome::Result, Failure> {
     let _step = call.request.trace.child_span("commit");
+    // A retry of a change that was made must not be told that nothing changed.
+    let is_repeated =
+        || command.request_id[..].try_into().is_ok_and(|id| call.view.first_result(id).is_some());
+    if command.operation.as_ref().is_some_and(adds_material) && !is_repeated() {
+        call.region.admit_new_material().await?;
+    }
     let _turn = match &command.operation {
         Some(operation) if is_urgent(operation) => None,
         _ => call.region.throttle.changes.wait_for_turn(call.account()).await,
@@ -54,6 +62,16 @@ pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome
         Some(result) => Ok(result),
         None => Err(messages::internal().into()),
     }
+}
+
+fn adds_material(operation: &Operation) -> bool {
+    use Operation::{CreateKey, CreateManagedKey, ImportMaterial, RotateKey};
+    matches!(operation, CreateKey(_) | CreateManagedKey(_) | ImportMaterial(_) | RotateKey(_))
+}
+
+/// Waits until a strict archive has the key material of this call, or of its first attempt.
+pub async fn wait_for_archive(call: &Call<'_>) -> Result<(), Error> {
+    call.region.wait_for_archive(call.log_index.load(Ordering::Relaxed)).await
 }
 
 /// Returns whether people make this change to stop the use of a key.

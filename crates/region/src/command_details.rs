@@ -13,6 +13,7 @@ pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
         Operation::RotateDomainKey(_) => "RotateDomainKey",
         Operation::AdvanceAuthority(_) => "AdvanceAuthorityRotation",
         Operation::UseJoinToken(_) => "UseJoinToken",
+        Operation::SetStrictArchive(_) => "SetStrictArchive",
         Operation::ChangeSeals(_) => "AddSeal",
         Operation::CreateAccount(_) => "CreateAccount",
         Operation::SetConnection(_) => "SetCustomKeyStoreConnection",
@@ -39,6 +40,9 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
             let id = KeyId::new(key.id.as_slice().try_into().ok()?, key.multi_region);
             details.text_if_any("keyId", &id.to_string())
         }
+        Operation::SetStrictArchive(op) => details
+            .text_if_any("nodeId", &NodeId(op.node_id).to_string())
+            .enum_name("strict", if op.strict { "on" } else { "off" }),
         Operation::AdvanceAuthority(op) => details.count("step", op.step),
         Operation::UseJoinToken(op) => {
             details.text_if_any("nodeId", &NodeId(op.token.as_ref()?.node_id).to_string())

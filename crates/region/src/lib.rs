@@ -23,6 +23,7 @@ pub mod security;
 mod shared_iam;
 mod signing_keys;
 pub mod slow_work;
+mod strict_archive;
 pub mod throttle;
 pub mod uses;
 pub mod watched;

@@ -234,6 +234,23 @@ fn describe_activity() {
         "Age of the newest scheduled backup that passed its test restore."
     );
     describe_gauge!(
+        "keystead_archive_lag_seconds",
+        Unit::Seconds,
+        "Age of the oldest change that a place of the archive is not known to have; 0 if none."
+    );
+    describe_gauge!(
+        "keystead_archive_unarchived_entries",
+        "Log entries, up to the last change, that a place of the archive is not known to have."
+    );
+    describe_gauge!(
+        "keystead_archive_failing",
+        "1 if the last write, test or retention in a place of the archive has failed."
+    );
+    describe_gauge!(
+        "keystead_archive_withheld_materials",
+        "Key material that serves no request until the strict archive has it."
+    );
+    describe_gauge!(
         "keystead_backup_copied_age_seconds",
         Unit::Seconds,
         "Age of the newest backup in a place for copies."

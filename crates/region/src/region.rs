@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::Event;
 use keystead_crypto::cache::MaterialCache;
@@ -42,8 +43,17 @@ pub struct RegionServer {
     pub throttle: Throttle,
     pub peer_tracker: PeerTracker,
     pub settings: RequestSettings,
+    /// `None` if this node writes no archive. Other members may.
+    pub archive: Option<ArchiveLink>,
     /// Audit events that no command could carry, because the cluster version is too old.
     pub(crate) unreplicated_events: Mutex<Vec<Event>>,
+}
+
+/// What requests need of this node's archive.
+pub struct ArchiveLink {
+    pub is_strict: bool,
+    /// Asks whether a place would take a segment now.
+    pub probe: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
 }
 
 /// The settings of this node that decide which requests it accepts.
@@ -102,6 +112,7 @@ impl RegionServer {
             throttle: Throttle::new(RequestQuotas::default()),
             peer_tracker: PeerTracker::new(),
             settings: RequestSettings::default(),
+            archive: None,
             unreplicated_events: Mutex::default(),
         }
     }

@@ -30,6 +30,7 @@ impl Operation for CreateKey {
 
     const NAME: &'static str = "CreateKey";
     const READ_ONLY: bool = false;
+    const ADDS_MATERIAL: bool = true;
     const UNCHECKED_IN_DEVELOPMENT: Option<SelectText<Self::Input>> =
         Some(key_overrides::material_tag_value);
 

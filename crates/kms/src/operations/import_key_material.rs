@@ -30,6 +30,7 @@ impl Operation for ImportKeyMaterial {
 
     const NAME: &'static str = "ImportKeyMaterial";
     const READ_ONLY: bool = false;
+    const ADDS_MATERIAL: bool = true;
     const RULES: Rules = Rules::new(StateRule::Import);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {

@@ -32,7 +32,7 @@ pub(super) fn supported_algorithm<A: Copy + Display, T>(
 
 pub(super) fn current_material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
     let record = key.current_material().ok_or_else(messages::internal)?;
-    call.region.unwrapped_material(&call.view, key, record)
+    call.region.material_for_use(&call.view, key, record)
 }
 
 /// Calls `work` with the key's current material, on a separate thread pool if the key spec is slow.

@@ -104,6 +104,8 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const UNCHECKED_IN_DEVELOPMENT: Option<SelectText<Self::Input>> = None;
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
+    /// Whether the response waits until a strict archive has the new key material.
+    const ADDS_MATERIAL: bool = false;
     /// What the operation requires of its caller and its keys, such as the key state and usage.
     const RULES: Rules = Rules::ANY_STATE;
 

@@ -18,6 +18,7 @@ impl Operation for RotateKeyOnDemand {
 
     const NAME: &'static str = "RotateKeyOnDemand";
     const READ_ONLY: bool = false;
+    const ADDS_MATERIAL: bool = true;
     const RULES: Rules = Rules::new(StateRule::RotateOrReplicate).changes_shared_properties();
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {

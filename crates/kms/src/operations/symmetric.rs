@@ -23,8 +23,7 @@ pub(super) async fn encrypt(
     context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Ciphertext, Error> {
-    let record = key.current_material().ok_or_else(messages::internal)?;
-    let material = call.region.unwrapped_material(&call.view, key, record)?;
+    let (record, material) = call.region.material_for_encryption(&call.view, key)?;
     if key.backing_key.is_some() {
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
@@ -49,7 +48,7 @@ pub(super) async fn decrypt(
     let invalid = || Error::without_message(ErrorCode::InvalidCiphertextException);
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
-    let material = call.region.unwrapped_material(&call.view, key, record)?;
+    let material = call.region.material_for_use(&call.view, key, record)?;
     if key.backing_key.is_some() {
         let decrypting = custom_store_key::decrypt(call, key, &material, context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));

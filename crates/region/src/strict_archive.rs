@@ -1,0 +1,109 @@
+//! The strict archive, as requests meet it: new key material serves none until a place has it.
+//!
+//! A request may hold a key that is newer than its View, so these checks use the node's latest View.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_crypto::material::KeyMaterial;
+use keystead_state::proto::SetStrictArchive;
+use keystead_state::proto::command::Operation;
+use keystead_state::{Key, Material, STRICT_ARCHIVE_VERSION, View};
+use tokio::time::timeout;
+
+use crate::clock;
+use crate::region::RegionServer;
+
+/// How long a call waits for a place to take its key material.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl RegionServer {
+    /// Returns key material in clear, for a caller's request.
+    pub fn material_for_use(
+        &self,
+        view: &View,
+        key: &Key,
+        material: &Material,
+    ) -> Result<Arc<KeyMaterial>, Error> {
+        if self.view().strict_archive().withholds(key, material) {
+            return Err(self.unarchived_error(key));
+        }
+        self.unwrapped_material(view, key, material)
+    }
+
+    /// Chooses the material of a new symmetric ciphertext.
+    pub fn material_for_encryption<'k>(
+        &self,
+        view: &View,
+        key: &'k Key,
+    ) -> Result<(&'k Material, Arc<KeyMaterial>), Error> {
+        key.current_material().ok_or_else(messages::internal)?;
+        let chosen = self.view().strict_archive().material_for_encryption(key);
+        let chosen = chosen.ok_or_else(|| self.unarchived_error(key))?;
+        Ok((chosen, self.unwrapped_material(view, key, chosen)?))
+    }
+
+    fn unarchived_error(&self, key: &Key) -> Error {
+        retryable(format!("The key material of {} is not in the archive yet.", self.key_arn(key)))
+    }
+
+    /// Refuses new key material that would only wait. So an outage of the archive leaves no unusable
+    /// keys behind, and uses up no rotations.
+    pub fn admit_new_material(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.announce_strict_setting().await?;
+            let view = self.view();
+            if !view.strict_archive().is_on() {
+                return Ok(());
+            }
+            let is_available = match &self.archive {
+                Some(archive) => (archive.probe)().await,
+                None => view.strict_archive().unarchived().all(|one| {
+                    Duration::from_millis(clock::now().0.saturating_sub(one.since.0))
+                        < ARCHIVE_TIMEOUT
+                }),
+            };
+            let text =
+                "No place of the archive takes new key material. This attempt changed nothing.";
+            is_available.then_some(()).ok_or_else(|| retryable(text.to_owned()))
+        })
+    }
+
+    /// Puts this node's setting into the state, unless it is there.
+    pub async fn announce_strict_setting(&self) -> Result<(), Error> {
+        let (view, node) = (self.view(), self.node().id());
+        let strict = self.archive.as_ref().is_some_and(|archive| archive.is_strict);
+        if view.strict_archive().members().any(|member| member == node) == strict {
+            return Ok(());
+        }
+        if view.cluster_version() < STRICT_ARCHIVE_VERSION {
+            return Err(retryable(format!(
+                "The strict archive needs cluster version {STRICT_ARCHIVE_VERSION}: this node takes \
+                 no new key material until all members are upgraded."
+            )));
+        }
+        let set = Operation::SetStrictArchive(SetStrictArchive { node_id: node.0, strict });
+        self.propose_system(set).await.map(drop)
+    }
+
+    /// Waits until all key material from the log up to `index` serves.
+    pub fn wait_for_archive(&self, index: u64) -> BoxFuture<'_, Result<(), Error>> {
+        let waiting = async move {
+            let mut view = self.view();
+            while view.strict_archive().waits_for(index) {
+                view = self.node().view_after(view.applied_index()).await;
+            }
+        };
+        let text = "The change was made, but no place of the archive has taken its key material \
+                    yet. That material serves no request until one has.";
+        Box::pin(async move {
+            timeout(ARCHIVE_TIMEOUT, waiting).await.map_err(|_| retryable(text.to_owned()))
+        })
+    }
+}
+
+fn retryable(text: String) -> Error {
+    Error::new(ErrorCode::DependencyTimeoutException, text)
+}
