@@ -4,7 +4,8 @@ const INCLUDE: &str = "../proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed={INCLUDE}/keystead/backup");
-    let descriptors = protox::compile(["keystead/backup/v1/backup.proto"], [INCLUDE])?;
+    let files = ["keystead/backup/v1/archive.proto", "keystead/backup/v1/backup.proto"];
+    let descriptors = protox::compile(files, [INCLUDE])?;
     prost_build::Config::new()
         .extern_path(".keystead.state.v1", "::keystead_state::proto")
         .compile_fds(descriptors)?;

@@ -6,7 +6,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/backup");
     println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/state");
     println!("cargo:rerun-if-changed=build.rs");
-    let descriptors = protox::compile(["keystead/backup/v1/backup.proto"], [PROTO_DIR])?;
+    let files = ["keystead/backup/v1/archive.proto", "keystead/backup/v1/backup.proto"];
+    let descriptors = protox::compile(files, [PROTO_DIR])?;
     tonic_prost_build::configure()
         .build_transport(false)
         .btree_map(".")

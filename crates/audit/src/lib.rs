@@ -7,6 +7,7 @@
 //! ```
 #![forbid(unsafe_code)]
 
+mod archived_records;
 mod as_text;
 mod change;
 mod event;
@@ -27,6 +28,7 @@ mod text;
 mod trail;
 mod writer;
 
+pub use archived_records::ArchivedRecords;
 pub use as_text::AsText;
 pub use change::{change_line, key_event};
 pub use event::{Commit, Event, EventType, KMS_SOURCE, SourceAddress, TlsDetails};

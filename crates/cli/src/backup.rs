@@ -6,24 +6,29 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
+use keystead_crypto::digest::sha256;
 use keystead_crypto::seal::Seal;
+use keystead_lifecycle::archive::{DAMAGED, ReadOptions};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::restore_check;
 use keystead_server::reinterpreted_statements;
+use keystead_state::View;
 use keystead_types::lower_hex;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::print_section;
 use crate::output::{self, OutputFormat, print_line};
-use crate::recovery::{RootKeyArguments, restore};
+use crate::recovery::RootKeyArguments;
 use crate::report::{REINTERPRETED_COLUMNS, REINTERPRETED_HEADING, reinterpreted_row};
+use crate::restore::{self, RestoreArguments};
 use crate::secret::eprint_line;
 use crate::server::ConfigArguments;
+use crate::{archive, backup_status};
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -59,9 +64,9 @@ pub enum BackupCommand {
         #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
         output: OutputFormat,
     },
-    /// Read a whole backup, verify it and show its contents.
+    /// Read a whole backup, or the archive in a directory or prefix; verify it and show its contents.
     Verify(ReadBackupArguments),
-    /// Show the status of scheduled backups.
+    /// Show the status of scheduled backups and the archive, and what a loss of the site would cost.
     Schedule(ShowRegionArguments),
     /// List policies in a backup that this version evaluates differently from the first release.
     ///
@@ -72,21 +77,12 @@ pub enum BackupCommand {
     Rehearse {
         #[command(flatten)]
         config: ConfigArguments,
-        /// Backup file.
+        /// Backup file, or the directory or prefix of an archive.
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Restore a backup into an empty data directory.
-    Restore {
-        #[command(flatten)]
-        root_key_args: RootKeyArguments,
-        /// Backup file or s3://BUCKET/KEY; of a directory or a prefix, the newest scheduled backup.
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        /// Do not ask for confirmation.
-        #[arg(long)]
-        yes: bool,
-    },
+    /// Restore an archive or a backup into an empty data directory.
+    Restore(RestoreArguments),
 }
 
 /// Arguments of a command that reads one backup.
@@ -108,12 +104,13 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Compare { root_key_args: opening, first, second, output } => {
             compare(&opening, [&first, &second], output)
         }
+        BackupCommand::Verify(arguments) if archive::is_place(&arguments.file) => {
+            verify_archive(&arguments).await
+        }
         BackupCommand::Verify(arguments) => verify(&arguments),
         BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
-        BackupCommand::Restore { root_key_args: opening, file, yes } => {
-            restore(&opening, &file, yes).await
-        }
-        BackupCommand::Schedule(arguments) => show_schedule(arguments).await,
+        BackupCommand::Restore(arguments) => restore::run(&arguments).await,
+        BackupCommand::Schedule(arguments) => backup_status::show(arguments).await,
         BackupCommand::Rehearse { config, file } => run_test_restore(&config, &file).await,
     }
 }
@@ -178,35 +175,22 @@ async fn write_parts(
     Ok(bytes)
 }
 
-async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let request = proto::BackupScheduleRequest { region: region.region_name() };
-    let mut client = region.connect().await?;
-    let found = client.root_of_trust().backup_schedule(request).await.into_message()?;
-    if found.folder.is_empty() {
-        bail!("no backups are scheduled on this node; set backup.folder in its configuration");
-    }
-    let seconds = |millis: u64| millis / 1000;
-    let facts = json!({
-        "Folder": found.folder,
-        "EverySeconds": seconds(found.every_ms),
-        "Keep": found.keep,
-        "AgeSeconds": found.age_ms.map(seconds),
-        "RestoredAgeSeconds": found.restored_age_ms.map(seconds),
-        "Failure": Some(found.failure).filter(|why| !why.is_empty()),
-        "RemovalFailure": found.removal_failure,
-        "Copies": found.copies.into_iter().map(|copies| json!({
-            "Place": copies.place,
-            "AgeSeconds": copies.age_ms.map(seconds),
-            "Failure": Some(copies.failure).filter(|why| !why.is_empty()),
-            "RemovalFailure": copies.removal_failure,
-        })).collect::<Vec<_>>(),
-    });
-    output::print_object(output == OutputFormat::Json, &facts)
-}
-
 async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     let config = arguments.harden_and_load()?;
-    let scratch = path.with_added_extension("rehearsal");
+    let archive = match archive::is_place(path) {
+        true => Some(archive::find(&config, path).await?),
+        false => None,
+    };
+    let scratch = match &archive {
+        // Members may share the folder, and each tests several places at once.
+        Some(archive) => {
+            let owner = sha256(format!("{} {}", config.name, archive.folder.location).as_bytes());
+            let folder =
+                &config.backups.as_ref().context("the test of an archive needs backup.folder")?.dir;
+            folder.join(format!("{}.rehearsal", lower_hex(&owner[..8])))
+        }
+        None => path.with_added_extension("rehearsal"),
+    };
     // Remove the leftovers of an interrupted test restore.
     drop(fs::remove_dir_all(&scratch));
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
@@ -218,7 +202,12 @@ async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = restore_check::restore_and_verify(path, &samples, &scratch, &config.seals).await;
+    let used = match archive {
+        Some(archive) => {
+            restore_check::restore_archive_and_verify(archive, &scratch, &config.seals).await
+        }
+        None => restore_check::restore_and_verify(path, &samples, &scratch, &config.seals).await,
+    };
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
         0 => print_line(&format!("{} can be restored.", path.display())),
@@ -248,19 +237,39 @@ fn open_with_seal(
 
 fn verify(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
-    let opened_by = seal.id().to_string();
-    let (about, view, _) = backup.decrypt(&[seal])?;
-    let facts = json!({
-        "Region": about.region.as_str(),
-        "ClusterId": about.cluster.to_string(),
-        "Index": about.index,
-        "Time": about.clock.to_string(),
+    let (_, view, _) = backup.decrypt(std::slice::from_ref(&seal))?;
+    output::print_object(arguments.output == OutputFormat::Json, &describe(&view, &seal))
+}
+
+async fn verify_archive(arguments: &ReadBackupArguments) -> Result<()> {
+    let RootKeyArguments { config, secrets } = &arguments.root_key_args;
+    let config = config.harden_and_load()?;
+    let archive = archive::find(&config, &arguments.file).await?;
+    let opened = archive::read(&archive, (&config, secrets), ReadOptions::default()).await?;
+    let (mut facts, replayed) = (describe(&opened.end, &opened.seal), opened.restored.replayed);
+    let gaps = replayed.gaps.iter().map(|(from, to)| format!("{from} to {to}"));
+    facts["Archive"] = json!(archive.folder.location);
+    facts["Since"] = json!(replayed.begins_at.to_string());
+    facts["Bases"] = json!(archive.bases().len());
+    facts["Segments"] = json!(archive.segment_count());
+    facts["Gaps"] = gaps.collect();
+    facts["Damage"] = replayed.findings.iter().map(ToString::to_string).collect();
+    output::print_object(arguments.output == OutputFormat::Json, &facts)?;
+    ensure!(replayed.findings.is_empty(), DAMAGED);
+    Ok(())
+}
+
+fn describe(view: &View, opened_by: &Seal) -> Value {
+    json!({
+        "Region": view.region().map(ToString::to_string),
+        "ClusterId": view.cluster_id().map(|id| id.to_string()),
+        "Index": view.applied_index(),
+        "Time": view.clock().to_string(),
         "Accounts": view.accounts().count(),
         "Keys": view.key_count(),
         "KeysDigest": lower_hex(&view.keys_digest()),
-        "OpenedBy": opened_by,
-    });
-    output::print_object(arguments.output == OutputFormat::Json, &facts)
+        "OpenedBy": opened_by.id(),
+    })
 }
 
 fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: OutputFormat) -> Result<()> {

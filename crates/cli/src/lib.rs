@@ -2,9 +2,11 @@
 
 mod account;
 mod apply;
+mod archive;
 mod arguments;
 mod audit;
 mod backup;
+mod backup_status;
 mod bench;
 mod break_glass;
 mod cluster;
@@ -34,6 +36,7 @@ mod recovery;
 mod region;
 mod repair;
 mod report;
+mod restore;
 mod root_key;
 mod salvage;
 mod seal;

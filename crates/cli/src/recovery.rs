@@ -1,16 +1,10 @@
-//! `keystead backup restore` and `keystead cluster recover`: begin a new incarnation of a cluster.
-
-use std::fs;
-use std::io::{BufReader, Read};
-use std::path::Path;
+//! `keystead cluster recover`, and what a restore shares with it: both begin a new incarnation.
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_audit::{AsText, Commit, Event, Operator, Parameters};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, WrappedRootKey};
-use keystead_lifecycle::backup::{Backup, CopyDestination};
-use keystead_lifecycle::backup_search::{FoundBackup, find_backup};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{RecoveredNode, RecoverySource};
 use keystead_node::audit::open_audit;
@@ -19,7 +13,7 @@ use keystead_server::admin::DataDirectoryLock;
 use keystead_state::AUDIT_VERSION;
 use keystead_types::UnixMillis;
 
-use crate::output::{self, print_line};
+use crate::output::print_line;
 use crate::secret::{SecretArguments, confirm, eprint_line};
 use crate::server::ConfigArguments;
 
@@ -43,44 +37,6 @@ pub struct RecoverArguments {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
-}
-
-pub async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<()> {
-    let config = opening.config.harden_and_load()?;
-    fs::create_dir_all(&config.data_dir)?;
-    let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
-    if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
-        bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
-    }
-    let backup = open_to_restore(&config, path).await?;
-    let about = backup.info();
-    if about.region != config.region {
-        bail!("the backup is of Region {}, the configuration of {}", about.region, config.region);
-    }
-    let seal = opening.secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
-    let source = RecoverySource::from_backup(backup, &[seal])?;
-    ensure_members_stopped(&config, &source).await?;
-    print_recovery_notice(&config, &source, "the backup");
-    eprint_line(
-        "The cluster that it is of must be gone for good: two of them would contradict each other.",
-    );
-    confirm(yes, "Restore it?")?;
-    recover_into_data_dir(&config, source, "RestoreBackup").await
-}
-
-async fn open_to_restore(
-    config: &Config,
-    path: &Path,
-) -> Result<Backup<BufReader<impl Read + use<>>>> {
-    let (text, (region, endpoint)) = (path.display().to_string(), config.backup_store.clone());
-    let place = CopyDestination::parse(text.clone(), region, endpoint);
-    let place = place.with_context(|| format!("{text} names no bucket"))?;
-    let found = find_backup(&place, &config.region).await;
-    let FoundBackup { location, contents } = found.with_context(|| format!("read {text}"))?;
-    if location != text {
-        eprint_line(&format!("The newest backup is {}.", output::escape_controls(&location)));
-    }
-    Backup::open(contents).with_context(|| format!("read {location}"))
 }
 
 /// Runs `keystead cluster recover`.
@@ -114,11 +70,16 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     eprint_line(
         "again only with empty data directories. Keep theirs for `keystead cluster salvage`.",
     );
+    for place in config.backups.iter().flat_map(|backups| &backups.archive_destinations) {
+        eprint_line(&format!(
+            "The archive in {place} may reach further: `keystead backup verify {place}` shows its end."
+        ));
+    }
     confirm(*yes, "Make this node the only member of the cluster?")?;
     recover_into_data_dir(&config, source, "RecoverCluster").await
 }
 
-async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
+pub async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
     let living = source.live_members(&config.cluster.seeds).await;
     if living.is_empty() {
         return Ok(());
@@ -132,7 +93,7 @@ async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Res
 }
 
 /// Prints the last log index of the recovered state, and which kinds of newer changes are lost.
-fn print_recovery_notice(config: &Config, source: &RecoverySource, what: &str) {
+pub fn print_recovery_notice(config: &Config, source: &RecoverySource, what: &str) {
     let view = source.view();
     let (index, clock) = (view.applied_index(), view.clock());
     eprint_line(&format!("The state of {what} ends at log index {index}, {clock}."));
@@ -187,7 +148,7 @@ fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> 
     Ok(seals)
 }
 
-async fn recover_into_data_dir(
+pub async fn recover_into_data_dir(
     config: &Config,
     source: RecoverySource,
     operation: &'static str,

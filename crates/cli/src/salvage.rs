@@ -12,7 +12,10 @@ use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::{CreateBackupRequest, SalvageKeyRequest};
 use keystead_config::Config;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
+use keystead_lifecycle::archive::ReadOptions;
 use keystead_lifecycle::backup::Backup;
+use keystead_lifecycle::backup_search::find_archive;
+use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::recovery::{RecoverySource, inspect};
 use keystead_lifecycle::salvage::Salvage;
 use keystead_server::admin::AdminSocket;
@@ -21,6 +24,7 @@ use keystead_state::{Revocation, SALVAGE_VERSION};
 use keystead_types::{ClusterId, KeyArn, KeyId, UnixMillis};
 use serde_json::{Value, json};
 
+use crate::archive;
 use crate::output::{self, OutputFormat, print_section};
 use crate::recovery::RootKeyArguments;
 use crate::secret::{confirm, eprint_line};
@@ -30,7 +34,7 @@ use crate::secret::{confirm, eprint_line};
 pub struct SalvageArguments {
     #[command(flatten)]
     root_key_args: RootKeyArguments,
-    /// Backup file, or data directory of a stopped node, of the same cluster.
+    /// Backup file, archive, or data directory of a stopped node, of the same cluster.
     #[arg(value_name = "SOURCE")]
     source: PathBuf,
     /// Add all missing keys and key material, except what may have been deleted on purpose.
@@ -110,6 +114,9 @@ async fn open_both(
     let (secrets, cluster) = (&arguments.root_key_args.secrets, backup.info().cluster);
     let own = secrets.open_seal(&config.seals, &backup.info().wrapped_root_keys, cluster)?;
     let ours = RecoverySource::from_backup(backup, slice::from_ref(&own))?;
+    if let Some(theirs) = open_archive(arguments, config, cluster).await? {
+        return Ok(Salvage::new(ours, theirs)?);
+    }
     let find_seal = |roots: &[WrappedRootKey], found: ClusterId| {
         ensure!(found == cluster, "it is of cluster {found}, and this is cluster {cluster}");
         match seal::unseal(slice::from_ref(&own), roots, cluster) {
@@ -120,6 +127,32 @@ async fn open_both(
     let theirs = open_source(&arguments.source, find_seal);
     let theirs = theirs.with_context(|| format!("read {}", arguments.source.display()))?;
     Ok(Salvage::new(ours, theirs)?)
+}
+
+async fn open_archive(
+    arguments: &SalvageArguments,
+    config: &Config,
+    cluster: ClusterId,
+) -> Result<Option<RecoverySource>> {
+    if arguments.source.join(DATABASE_DIR).exists() {
+        return Ok(None);
+    }
+    let place = archive::parse_place(config, &arguments.source)?;
+    let found =
+        find_archive(&place, &config.region).await.with_context(|| format!("read {place}"))?;
+    let Some(found) = found else {
+        ensure!(place.s3().is_none(), "{place} has no archive of {}", config.region);
+        return Ok(None);
+    };
+    let other = found.folder.id.cluster;
+    ensure!(other == cluster, "the archive is of cluster {other}, and this is cluster {cluster}");
+    let opened =
+        archive::read(&found, (config, &arguments.root_key_args.secrets), ReadOptions::default())
+            .await?;
+    if !opened.restored.replayed.findings.is_empty() {
+        eprint_line("warning: the archive is damaged, so the lists may have gaps.");
+    }
+    Ok(Some(RecoverySource::from_archive(opened.end, 0, &opened.keyring)?))
 }
 
 fn open_source(
@@ -134,7 +167,7 @@ fn open_source(
     let is_running = UnixStream::connect(path.join(AdminSocket::FILE_NAME)).is_ok();
     ensure!(!is_running, "a node runs on it: stop it first");
     let (node, doubts) = inspect(path)?
-        .context("it is not the data directory of a node; name one, or a backup file")?;
+        .context("it is not the data directory of a node; name one, an archive or a backup file")?;
     if doubts.has_lost_data {
         eprint_line("warning: the source has lost the end of its log, so the lists may have gaps.");
     }

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod audit;
+mod backup;
 mod client_ca;
 pub mod declared;
 mod external;
@@ -28,12 +29,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use keystead_lifecycle::backup::CopyDestination;
 use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_net::client_certificate::ClientCaConfig;
 use keystead_net::outbound::OutboundProxy;
 use keystead_net::proxies::ProxyOptions;
-use keystead_oidc::{IssuerConfig, parse_secure_url};
+use keystead_oidc::IssuerConfig;
 use keystead_raft::ReadConsistency;
 use keystead_region::quotas::Quotas;
 use keystead_region::security::SecuritySettings;
@@ -44,6 +44,7 @@ use read::{SettingsReader, env_var, expand_home, misspelt_env_vars, parse_size};
 use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use audit::AuditConfig;
+pub use backup::BackupConfig;
 pub use external::ExternalConfig;
 pub use fips::FipsSettings;
 pub use listen::parse_address;
@@ -59,8 +60,6 @@ pub const SYSTEM_CONFIG: &str = "/etc/keystead/keystead.toml";
 const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 const DEFAULT_USAGE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
-const DEFAULT_BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-const DEFAULT_BACKUPS_KEPT: usize = 7;
 const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 
 /// A validated configuration.
@@ -116,15 +115,6 @@ pub struct Config {
     pub outbound_proxy: Option<OutboundProxy>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BackupConfig {
-    pub dir: PathBuf,
-    pub interval: Duration,
-    /// The number of backups to keep.
-    pub keep: usize,
-    pub copy_destinations: Vec<CopyDestination>,
 }
 
 /// The settings of the admin listener for remote operators.
@@ -226,8 +216,8 @@ impl Config {
             tls,
             client_cas: client_authorities,
             seals: seals::read_seals(&read)?,
-            backups: read_backups(&read)?,
-            backup_store: read_backup_store(&read)?,
+            backups: backup::read_backups(&read)?,
+            backup_store: backup::read_backup_store(&read)?,
             audit: audit::read_audit(&read)?,
             usage_report_interval: read_duration_in_keys_section(
                 &read,
@@ -261,51 +251,6 @@ impl Config {
 /// to its next default path, which may belong to another node.
 pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
-}
-
-fn read_backup_store(read: &SettingsReader) -> Result<(Option<String>, Option<String>)> {
-    let endpoint = read.text("backup", "s3_endpoint")?;
-    if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
-        bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
-    }
-    Ok((read.text("backup", "s3_region")?, endpoint))
-}
-
-fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>> {
-    let every =
-        read.parse_with("backup", "every", parse_duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
-    let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS_KEPT);
-    if every.is_zero() || keep == 0 {
-        bail!("backup.every and backup.keep must be greater than zero");
-    }
-    let folder = read.path("backup", "folder")?;
-    let (region, endpoint) = read_backup_store(read)?;
-    let place = |text: String| {
-        let text = if text.starts_with("s3://") {
-            text
-        } else {
-            expand_home(&text)?.display().to_string()
-        };
-        let is_known = text.starts_with("s3://") || Path::new(&text).is_absolute();
-        let read = CopyDestination::parse(text.clone(), region.clone(), endpoint.clone());
-        read.filter(|_| is_known).with_context(|| {
-            format!("backup.copy_to: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
-        })
-    };
-    let copies = read
-        .string_list("backup", "copy_to")?
-        .into_iter()
-        .map(place)
-        .collect::<Result<Vec<_>>>()?;
-    if folder.is_none() && !copies.is_empty() {
-        bail!("backup.copy_to needs backup.folder, where the backups are created and tested");
-    }
-    Ok(folder.map(|folder| BackupConfig {
-        dir: folder,
-        interval: every,
-        keep,
-        copy_destinations: copies,
-    }))
 }
 
 fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {

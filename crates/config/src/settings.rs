@@ -84,6 +84,9 @@ pub const SETTINGS: &[Setting] = &[
     ("backup", "every", "interval between backups; default: 24h"),
     ("backup", "keep", "number of backups to keep; default: 7"),
     ("backup", "copy_to", "directories and s3://BUCKET/PREFIX that get copies"),
+    ("backup", "archive", "whether each change goes to these places at once; default: false"),
+    ("backup", "archive_to", "other places for the archive; default: those of copy_to"),
+    ("backup", "archive_before_use", "whether new key material waits for it; default: false"),
     ("backup", "s3_region", "Region of the buckets; default: as AWS SDKs find it"),
     ("backup", "s3_endpoint", "endpoint of the object storage; default: AWS"),
     (

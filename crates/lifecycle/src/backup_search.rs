@@ -1,24 +1,88 @@
-//! Finds the backup to restore in a directory or a bucket that has scheduled backups.
+//! Finds what to restore in a directory or a bucket: an archive, or the newest scheduled backup.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 use std::path::Path;
 
+use futures::future::BoxFuture;
 use keystead_types::Region;
 
-use crate::backup::{CopyDestination, S3Location, is_dated_ahead};
+use crate::archive::{ArchiveReader, choose_archive, find_archives};
+use crate::backup::{Backup, CopyDestination, S3Location, is_dated_ahead};
 use crate::backup_owner::{file_names, parse_name};
 use crate::s3::Bucket;
 
-pub struct FoundBackup {
-    pub location: String,
-    pub contents: Box<dyn Read + Send>,
+pub enum Restorable {
+    Archive(ArchiveReader),
+    Backup {
+        location: String,
+        backup: Backup<BufReader<Box<dyn Read + Send>>>,
+        /// An archive in the same place that ends before this backup.
+        older_archive: Option<String>,
+    },
+}
+
+struct FoundBackup {
+    location: String,
+    contents: Box<dyn Read + Send>,
+}
+
+/// Finds the latest state at `place`, which may also name one backup or one archive.
+pub fn find_restorable<'a>(
+    place: &'a CopyDestination,
+    region: &'a Region,
+) -> BoxFuture<'a, io::Result<Restorable>> {
+    Box::pin(async move {
+        let archive = find_archive(place, region).await?;
+        let FoundBackup { location, contents } = match find_backup(place, region).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return archive.map(Restorable::Archive).ok_or(error);
+            }
+            found => found?,
+        };
+        let (backup, archive) = match (Backup::open(contents), archive) {
+            (Ok(backup), Some(archive)) => (backup, archive),
+            (Ok(backup), None) => {
+                return Ok(Restorable::Backup { location, backup, older_archive: None });
+            }
+            (Err(_), Some(archive)) => return Ok(Restorable::Archive(archive)),
+            (Err(error), None) if location == place.location() => {
+                return Err(io::Error::other(error));
+            }
+            (Err(error), None) => return Err(io::Error::other(format!("{location}: {error}"))),
+        };
+        let (info, id) = (backup.info(), &archive.folder.id);
+        let (index, time) = archive.claimed_end().unwrap_or_default();
+        if info.cluster != id.cluster || (info.incarnation != id.incarnation && info.clock > time) {
+            return Err(io::Error::other(format!(
+                "its newest backup and its archive are of different clusters or incarnations. Name \
+                 one: {location} (up to {}), {} (up to {time})",
+                info.clock, archive.folder.location
+            )));
+        }
+        if info.incarnation == id.incarnation && info.index > index {
+            let older_archive = Some(archive.folder.location);
+            return Ok(Restorable::Backup { location, backup, older_archive });
+        }
+        Ok(Restorable::Archive(archive))
+    })
+}
+
+/// Returns the archive that `place` names or has.
+pub async fn find_archive(
+    place: &CopyDestination,
+    region: &Region,
+) -> io::Result<Option<ArchiveReader>> {
+    if place.s3().is_none() && !Path::new(place.location()).is_dir() {
+        return Ok(None);
+    }
+    choose_archive(find_archives(place, region, true).await?).await
 }
 
 /// Opens the backup at `place`. If that is a directory or a prefix, opens the Region's newest
 /// scheduled backup in it or one level below, where each node may have a directory of its own.
-pub async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result<FoundBackup> {
+async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result<FoundBackup> {
     let below = |path: &str| format!("{}/{path}", place.location().trim_end_matches('/'));
     let Some(s3) = place.s3() else {
         let dir = Path::new(place.location());
@@ -100,6 +164,8 @@ fn newest(paths: Vec<String>, region: &Region) -> io::Result<String> {
             choices.join(", ")
         )));
     }
-    let none = || io::Error::other(format!("it has no scheduled backup of {region}"));
+    let none = || {
+        io::Error::new(io::ErrorKind::NotFound, format!("it has no scheduled backup of {region}"))
+    };
     newest.map(|(_, path)| path.to_owned()).ok_or_else(none)
 }

@@ -1,6 +1,7 @@
 //! The lifecycle of a node: start, seals, membership, backups, recovery and scheduled work.
 #![forbid(unsafe_code)]
 
+pub mod archive;
 #[cfg(any(feature = "kms-seal", feature = "s3"))]
 mod aws_defaults;
 pub mod backup;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::archive::Archive;
 use crate::backup::Schedule;
 
 #[derive(Debug, Clone)]
@@ -14,11 +15,18 @@ pub struct MaintenanceSettings {
     /// The data directory; `None` on a development node.
     pub data_dir: Option<PathBuf>,
     pub backups: Option<Schedule>,
+    pub archive: Option<Archive>,
 }
 
 impl Default for MaintenanceSettings {
     fn default() -> Self {
         let (use_interval, erase_within) = (Duration::from_secs(60), Duration::from_secs(3600));
-        Self { usage_report_interval: use_interval, erase_within, data_dir: None, backups: None }
+        Self {
+            usage_report_interval: use_interval,
+            erase_within,
+            data_dir: None,
+            backups: None,
+            archive: None,
+        }
     }
 }

@@ -165,6 +165,30 @@ impl RecoverySource {
         })
     }
 
+    /// Takes a state that an archive has given. `keyring` may have later root keys than that state.
+    pub fn from_archive(
+        mut view: View,
+        term: u64,
+        keyring: &Keyring,
+    ) -> Result<Self, RecoveryError> {
+        let index = view.applied_index();
+        // Key material may have served, although its confirmation did not reach the archive.
+        if view.strict_archive().waits_for(index) {
+            let confirm =
+                command::Operation::ConfirmArchived(proto::ConfirmArchived { through: index });
+            apply(&mut view, index, &Command { operation: Some(confirm), ..Command::default() })?;
+        }
+        let keyring = keyring.copy_up_to_root_epoch(seal::newest_epoch(view.wrapped_root_keys()));
+        Ok(Self {
+            view,
+            committed_index: index,
+            term,
+            keyring: Arc::new(keyring),
+            other_member_addresses: Vec::new(),
+            doubts: offline::Doubts::default(),
+        })
+    }
+
     pub fn view(&self) -> &View {
         &self.view
     }
@@ -197,6 +221,11 @@ impl RecoverySource {
         Some(match (verdict, diverged_at) {
             (Some(DiskVerdict::RolledBack(RolledBack { acknowledged, present })), _) => format!(
                 "the disk of this node was rolled back from log entry {acknowledged} to {present}"
+            ),
+            (Some(DiskVerdict::Forked(fork)), _) if fork.is_archive => format!(
+                "the archive in {} has changes that this node lacks, and `keystead backup restore` \
+                 brings them back",
+                fork.witness
             ),
             (Some(DiskVerdict::Forked(_)), _) => "the members have different histories, and the \
             other one may have keys and revocations that this node lacks"

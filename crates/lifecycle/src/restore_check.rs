@@ -9,7 +9,8 @@ use std::path::Path;
 use futures::future::BoxFuture;
 use keystead_api::Error;
 use keystead_crypto::OperationError;
-use keystead_crypto::seal::SealError;
+use keystead_crypto::keyring::Keyring;
+use keystead_crypto::seal::{self, Seal, SealError};
 use keystead_raft::Member;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
@@ -17,6 +18,7 @@ use keystead_state::{Key, Material, View};
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use prost::Message;
 
+use crate::archive::{ArchiveReader, DAMAGED, ReadOptions};
 use crate::backup::proto::{Sample, Samples};
 use crate::backup::{Backup, BackupError};
 use crate::boot::{DataLocation, NodeSetup};
@@ -39,11 +41,17 @@ pub enum TestRestoreError {
     Io(#[from] io::Error),
     #[error("the restored key {0} differs from the original")]
     KeyMismatch(KeyId),
+    #[error("{DAMAGED}: {0}")]
+    DamagedArchive(String),
 }
 
 /// Encodes a sample of one key of each key spec, from the key's newest material. A sample is a
 /// ciphertext, a MAC or a public key, against which the restored key is checked later.
 pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
+    Ok(Samples { samples: take_samples(region, view)? }.encode_to_vec())
+}
+
+fn take_samples(region: &RegionServer, view: &View) -> Result<Vec<Sample>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
         if let Some(material) = key.materials.iter().rfind(|one| one.is_present()) {
@@ -61,8 +69,7 @@ pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u
             sample,
         })
     });
-    let samples = samples.collect::<Result<_, Error>>()?;
-    Ok(Samples { samples }.encode_to_vec())
+    samples.collect()
 }
 
 /// Restores a backup file into an empty scratch directory and checks each sampled key. Returns the
@@ -81,18 +88,60 @@ pub fn restore_and_verify<'a>(
         };
         let Samples { samples } = Samples::decode(&stored[..]).map_err(io::Error::other)?;
         let backup = Backup::open(File::open(backup)?)?;
-        let region = backup.info().region.clone();
         let seals = seals.open_available(&backup.info().wrapped_root_keys)?;
-        let remains = RecoverySource::from_backup(backup, &seals)?;
-        remains.recover_into(scratch, Member::default(), &seals, None)?;
-        let place = DataLocation::Folder(scratch.to_owned());
-        let server = NodeSetup::single_node(&region, &place, &seals).open().await?;
-        let opened = samples.iter().try_for_each(|sample| verify_sample(&server, sample));
-        let stopped = server.node().shutdown().await;
-        opened?;
-        stopped?;
-        Ok(samples.len())
+        let source = RecoverySource::from_backup(backup, &seals)?;
+        start_and_verify(source, Some(samples), scratch, &seals).await
     })
+}
+
+/// Like [`restore_and_verify`], for an archive from its last base but one. The digests in its segments
+/// show that the keys are the original ones.
+pub fn restore_archive_and_verify<'a>(
+    mut archive: ArchiveReader,
+    scratch: &'a Path,
+    seals: &'a AutomaticSeals,
+) -> BoxFuture<'a, Result<usize, TestRestoreError>> {
+    Box::pin(async move {
+        archive.keep_last_bases(2);
+        let roots = archive.wrapped_root_keys().await?.concat();
+        let seals = seals.open_available(&roots)?;
+        let root = seal::unseal(&seals, &roots, archive.folder.id.cluster)?;
+        let keyring = Keyring::new(&root).map_err(RecoveryError::from)?;
+        let replayed = archive.restore(&keyring, ReadOptions::default()).await?.replayed;
+        if let Some(finding) = replayed.findings.first() {
+            return Err(TestRestoreError::DamagedArchive(finding.to_string()));
+        }
+        let no_base = || TestRestoreError::DamagedArchive("it has no base".to_owned());
+        let source = RecoverySource::from_archive(
+            replayed.end.ok_or_else(no_base)?,
+            replayed.term,
+            &keyring,
+        )?;
+        start_and_verify(source, None, scratch, &seals).await
+    })
+}
+
+/// Without `samples`, the restored node takes its own, which shows that it can use its keys.
+async fn start_and_verify(
+    source: RecoverySource,
+    samples: Option<Vec<Sample>>,
+    scratch: &Path,
+    seals: &[Seal],
+) -> Result<usize, TestRestoreError> {
+    let region = source.view().region().ok_or(RecoveryError::NoState)?.clone();
+    source.recover_into(scratch, Member::default(), seals, None)?;
+    let place = DataLocation::Folder(scratch.to_owned());
+    let server = NodeSetup::single_node(&region, &place, seals).open().await?;
+    let verify = || {
+        let samples = samples.map_or_else(|| take_samples(&server, &server.view()), Ok);
+        let samples = samples.map_err(io::Error::other)?;
+        samples.iter().try_for_each(|sample| verify_sample(&server, sample)).map(|()| samples.len())
+    };
+    let verified = verify();
+    let stopped = server.node().shutdown().await;
+    let count = verified?;
+    stopped?;
+    Ok(count)
 }
 
 fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), TestRestoreError> {

@@ -21,7 +21,12 @@ pub async fn due_rotations_command(
         !shares || (server.peer_tracker.peers_have_responded(view, key) && !view.awaits_full_sync())
     };
     let due = view.rotations_due(now).filter(|key| is_safe_to_rotate(key));
-    for key in due.take(MAX_ROTATIONS_PER_COMMAND) {
+    let due = Vec::from_iter(due.take(MAX_ROTATIONS_PER_COMMAND));
+    // While a strict archive is down, the keys keep their material, and stay due.
+    if due.is_empty() || server.admit_new_material().await.is_err() {
+        return Ok(None);
+    }
+    for key in due {
         let material = Some(server.generate_material_for_key(view, key).await?);
         rotations.push(proto::DueRotation { key: Some(key.id.into()), material });
     }

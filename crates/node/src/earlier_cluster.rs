@@ -13,6 +13,7 @@ use futures::{FutureExt, StreamExt};
 use keystead_audit::AuditTrail;
 use keystead_audit_store::{LogName, Position, Record, Store, split_lines};
 use keystead_config::Config;
+use keystead_lifecycle::archive::find_archives;
 use keystead_lifecycle::backup_search::{directory_has_backups, has_backups};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,6 +36,11 @@ pub(crate) async fn find(config: &Config, audit: Arc<AuditTrail>) -> Option<Stri
         searches.push(look_for("backups", backups.dir.display(), search).boxed());
         for place in &backups.copy_destinations {
             searches.push(look_for("backups", place, has_backups(place, &config.region)).boxed());
+        }
+        for place in &backups.archive_destinations {
+            let search =
+                async { Ok(!find_archives(place, &config.region, false).await?.is_empty()) };
+            searches.push(look_for("an archive", place, search).boxed());
         }
     }
     loop {

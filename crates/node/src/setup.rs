@@ -15,6 +15,7 @@ use keystead_config::{BackupConfig, Config, ExternalConfig};
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_kms::KmsOptions;
+use keystead_lifecycle::archive::{Archive, ArchivePlace, Retention, open_place};
 use keystead_lifecycle::backup::Schedule;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_lifecycle::cluster::{Enrolment, JoinCredential};
@@ -102,6 +103,7 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
         erase_within: config.erase_within,
         data_dir: Some(config.data_dir.clone()),
         backups: backup_schedule(config, file),
+        archive: config.backups.as_ref().and_then(archive),
     };
     let kms = kms_options(&config.external, &config.region)?;
     let delivery = config.audit.delivery.clone();
@@ -122,9 +124,18 @@ pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<
     })
 }
 
+fn archive(config: &BackupConfig) -> Option<Archive> {
+    let retention = Retention { base_interval: config.interval, bases: config.keep };
+    let places = config.archive_destinations.iter();
+    let places = Vec::from_iter(
+        places.map(|it| ArchivePlace::new(it.to_string(), open_place(it), retention)),
+    );
+    (!places.is_empty()).then_some(Archive { is_strict: config.archives_before_use, places })
+}
+
 /// Builds the backup schedule, which tests each backup by running `keystead backup rehearse`.
 fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
-    let BackupConfig { dir: folder, interval: every, keep, copy_destinations: copies } =
+    let BackupConfig { dir: folder, interval: every, keep, copy_destinations: copies, .. } =
         config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
     let test_restore_args = arguments.chain([file.into()]).collect();

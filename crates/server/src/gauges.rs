@@ -56,6 +56,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         ("keystead_clock_leap_seconds", view.clock_leaps().longest_ms() / 1000),
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
+        ("keystead_archive_withheld_materials", view.strict_archive().unarchived().count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),
         ("keystead_erasure_limit_seconds", maintenance.erase_within.as_secs()),
     ] {
@@ -63,6 +64,13 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     }
     if let Some(folder) = &maintenance.data_dir {
         set_disk_gauges("data", folder);
+    }
+    for place in maintenance.archive.iter().flat_map(|archive| &archive.places) {
+        let (status, labels) = (place.status(), [("place", place.location.clone())]);
+        gauge!("keystead_archive_lag_seconds", &labels).set(status.lag());
+        gauge!("keystead_archive_unarchived_entries", &labels)
+            .set(status.unarchived_entries(&view) as f64);
+        gauge!("keystead_archive_failing", &labels).set(u8::from(!status.failures.is_empty()));
     }
     if let Some(schedule) = &maintenance.backups {
         gauge!("keystead_backup_interval_seconds").set(schedule.interval);

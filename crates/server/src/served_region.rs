@@ -9,7 +9,9 @@ use keystead_lifecycle::cluster::Enrolment;
 use keystead_lifecycle::issuer_keys::FileJwksStore;
 use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_lifecycle::seals::PreparedChanges;
-use keystead_lifecycle::{backup_copies, erasure, key_stores, scheduled_backups, scheduler};
+use keystead_lifecycle::{
+    archive, backup_copies, erasure, key_stores, scheduled_backups, scheduler,
+};
 use keystead_peers::PeerExchange;
 use keystead_region::region::RegionServer;
 
@@ -35,8 +37,13 @@ pub struct ServedRegion {
 }
 
 impl ServedRegion {
-    pub fn new(server: RegionServer, audit: Arc<AuditTrail>, options: RegionOptions) -> Arc<Self> {
+    pub fn new(
+        mut server: RegionServer,
+        audit: Arc<AuditTrail>,
+        options: RegionOptions,
+    ) -> Arc<Self> {
         let RegionOptions { kms, maintenance, enrolment, audit_delivery } = options;
+        server.archive = maintenance.archive.as_ref().map(archive::Archive::link);
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
         let exchange = PeerExchange::new(server.clone());
         let kms = Kms::new(server.clone(), audit.clone(), exchange.clone(), kms);
@@ -52,6 +59,18 @@ impl ServedRegion {
         })
     }
 
+    /// Lets requests wait until the background tasks have compared the state with the archive.
+    pub fn hold_reads_for_witness(&self) {
+        let places = self.maintenance.archive.iter().flat_map(|archive| &archive.places);
+        places.for_each(|place| place.hold_reads(self.server.node()));
+    }
+
+    pub async fn flush_archive(&self) {
+        if let Some(archive) = &self.maintenance.archive {
+            archive.flush(&self.server.view()).await;
+        }
+    }
+
     /// Runs all background tasks of the Region, for ever.
     pub async fn run_background_tasks(self: Arc<Self>) {
         let Self { server, maintenance, .. } = &*self;
@@ -62,7 +81,17 @@ impl ServedRegion {
             let copies = backup_copies::run_copies(server, schedule);
             tokio::join!(scheduled_backups::run_backups(server, schedule), copies);
         };
+        // A task of its own, so that no other work delays a segment. It ends with this function.
+        let mut archiving = tokio::task::JoinSet::new();
+        if let Some((archive, schedule)) =
+            maintenance.archive.clone().zip(maintenance.backups.clone())
+        {
+            let server = server.clone();
+            archiving
+                .spawn(async move { archive::run_archive(&server, &archive, &schedule).await });
+        }
         tokio::join!(
+            archive::follow_strict_setting(server),
             scheduler::run_due_work(server),
             self.cloudtrail.clone().run(),
             scheduler::run_usage_reports(server, maintenance.usage_report_interval),

@@ -22,6 +22,7 @@ pub enum Situation {
     DiskFull,
     RolledBack,
     Forked,
+    BehindArchive,
     Diverged,
     OtherIncarnation,
     ClockLeapt,
@@ -66,6 +67,12 @@ impl Situation {
                 "Keep every data directory. Stop all members, and run `keystead cluster recover \
                  --choose-this-state` on one that was not rolled back; `keystead backup compare` \
                  shows what each has. Then add the keys of the others with `keystead cluster salvage`.",
+            ),
+            Self::BehindArchive => (
+                "The cluster was rolled back: its archive has changes that it lacks.",
+                "Stop all members, move their data directories aside, and run `keystead backup \
+                 restore` with the place of the archive. Keep the directories for `keystead cluster \
+                 salvage`.",
             ),
             Self::Diverged => (
                 "The state of this node differs from the majority's.",
@@ -141,9 +148,12 @@ fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<S
     let has_leapt = region["LongestLeapSeconds"].as_u64() > Some(ClockLeap::LONG_MS / 1000);
     let has_other_incarnation = region["OtherIncarnations"].get(0).is_some();
     // The advice for a lost quorum would begin yet another incarnation.
+    let is_behind_archive =
+        region["ForkWitness"].as_str().is_some_and(|it| it.starts_with("the archive in "));
     let is_explained = has("ForkWitness") || has_other_incarnation;
     let found = [
-        (has("ForkWitness"), Situation::Forked),
+        (is_behind_archive, Situation::BehindArchive),
+        (has("ForkWitness") && !is_behind_archive, Situation::Forked),
         (has_other_incarnation, Situation::OtherIncarnation),
         (has("DivergedIndex") && !has("ForkWitness"), Situation::Diverged),
         (is_not_ready && !has("Leader") && !is_explained, Situation::NoQuorum),
@@ -160,6 +170,9 @@ fn of_disk(data_dir: &Path) -> Option<Situation> {
     match inspect(data_dir) {
         Ok(Some((_, doubts))) => match doubts.verdict {
             Some(DiskVerdict::RolledBack(_)) => Some(Situation::RolledBack),
+            Some(DiskVerdict::Forked(ref fork)) if fork.is_archive => {
+                Some(Situation::BehindArchive)
+            }
             Some(DiskVerdict::Forked(_)) => Some(Situation::Forked),
             None if doubts.has_lost_data => Some(Situation::Damaged),
             None => doubts.diverged_at.map(|_| Situation::Diverged),

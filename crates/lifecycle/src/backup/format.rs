@@ -106,10 +106,16 @@ impl<R: Read> Backup<BufReader<R>> {
 
     /// Decrypts the backup with one of `seals`. Returns the header, the state and the keyring.
     pub fn decrypt(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
-        let Self { info, header_digest: binding, records } = self;
-        let root = seal::unseal(seals, &info.wrapped_root_keys, info.cluster)?;
+        let root = seal::unseal(seals, &self.info.wrapped_root_keys, self.info.cluster)?;
         let keyring = Keyring::new(&root)?;
-        let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
+        let (info, view) = self.decrypt_with(&keyring)?;
+        Ok((info, view, keyring))
+    }
+
+    /// Decrypts the backup with its root key, or with a later one.
+    pub fn decrypt_with(self, keyring: &Keyring) -> Result<(BackupInfo, View), BackupError> {
+        let Self { info, header_digest: binding, records } = self;
+        let whole = StreamContext { keyring, purpose: Purpose::Backup, aad: &binding };
         let mut rows =
             RecordReader { reader: DecryptingReader::new(whole, records), failure: None };
         let view = View::from_rows(&mut rows, info.index);
@@ -120,7 +126,7 @@ impl<R: Read> Backup<BufReader<R>> {
         if view.cluster_id() != Some(info.cluster) || view.region() != Some(&info.region) {
             return Err(BackupError::NotABackup);
         }
-        Ok((info, view, keyring))
+        Ok((info, view))
     }
 }
 

@@ -32,11 +32,17 @@ pub struct Schedule {
 impl Schedule {
     /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
     pub fn run_test_restore(&self, backup: &Path) -> io::Result<()> {
+        self.rehearse(backup)?;
+        fs::remove_file(backup.with_extension(SAMPLES_EXTENSION))
+    }
+
+    /// Runs the child process for a backup, or for the location of an archive.
+    pub(crate) fn rehearse(&self, backup: &Path) -> io::Result<()> {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.test_restore_args).arg(backup).stdin(Stdio::null());
         let output = command.output()?;
         if output.status.success() {
-            return fs::remove_file(backup.with_extension(SAMPLES_EXTENSION));
+            return Ok(());
         }
         let said = String::from_utf8_lossy(&output.stderr);
         let last = said.trim_end().lines().next_back().unwrap_or_default().to_owned();

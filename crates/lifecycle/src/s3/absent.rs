@@ -21,6 +21,23 @@ impl Bucket {
         match *self {}
     }
 
+    pub async fn list_after(
+        &self,
+        _folder: &str,
+        _after: &str,
+        _limit: usize,
+    ) -> io::Result<Vec<String>> {
+        match *self {}
+    }
+
+    pub async fn list_folders(&self, _folder: &str) -> io::Result<Vec<String>> {
+        match *self {}
+    }
+
+    pub async fn put_once(&self, _name: &str, _bytes: Vec<u8>) -> io::Result<()> {
+        match *self {}
+    }
+
     pub async fn read(&self, _name: &str) -> io::Result<Vec<u8>> {
         match *self {}
     }

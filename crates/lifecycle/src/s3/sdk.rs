@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::aws_defaults::aws_defaults;
 use crate::backup::S3Location;
 use aws_config::Region;
+use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_sdk_s3::Client;
 use aws_sdk_s3::config::{RequestChecksumCalculation, ResponseChecksumValidation};
@@ -29,6 +30,8 @@ const DEFAULT_REGION: &str = "us-east-1";
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest object that S3 accepts in a single upload.
 const MAX_OBJECT_BYTES: u64 = 5 << 30;
+const MAX_KEYS_PER_PAGE: i32 = 1000;
+const RANGE_NOT_SATISFIABLE: u16 = 416;
 
 /// A client for the objects under one prefix of an S3 bucket.
 pub struct Bucket {
@@ -83,10 +86,60 @@ impl Bucket {
         Ok(names)
     }
 
+    /// Lists the first `limit` objects in `folder` whose paths come after `after`. A short listing makes
+    /// one attempt: its caller tries again sooner than the SDK would.
+    pub async fn list_after(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> io::Result<Vec<String>> {
+        let page_size = i32::try_from(limit).ok().filter(|size| *size <= MAX_KEYS_PER_PAGE);
+        let listing =
+            self.client.list_objects_v2().bucket(&self.bucket).prefix(self.object_key(folder));
+        let listing = listing.set_start_after((after > folder).then(|| self.object_key(after)));
+        let (mut token, mut paths) = (None, Vec::new());
+        loop {
+            let request = listing.clone().set_max_keys(page_size).set_continuation_token(token);
+            let mut config = aws_sdk_s3::config::Builder::default();
+            config.set_retry_config(page_size.map(|_| RetryConfig::disabled()));
+            let page =
+                request.customize().config_override(config).send().await.map_err(to_io_error)?;
+            let found =
+                page.contents().iter().filter_map(|one| one.key()?.strip_prefix(&self.prefix));
+            paths.extend(found.filter(|path| *path > after).map(str::to_owned));
+            token = page.next_continuation_token.filter(|token| !token.is_empty());
+            if token.is_none() || paths.len() >= limit {
+                paths.sort_unstable();
+                paths.truncate(limit);
+                return Ok(paths);
+            }
+        }
+    }
+
+    pub async fn list_folders(&self, folder: &str) -> io::Result<Vec<String>> {
+        let prefix = self.object_key(folder);
+        let listing =
+            self.client.list_objects_v2().bucket(&self.bucket).prefix(&prefix).delimiter("/");
+        let (mut pages, mut names) = (listing.into_paginator().send(), Vec::new());
+        while let Some(page) = pages.next().await {
+            let page = page.map_err(to_io_error)?;
+            let found =
+                page.common_prefixes().iter().filter_map(|one| one.prefix()?.strip_prefix(&prefix));
+            names.extend(found.map(|name| name.trim_end_matches('/').to_owned()));
+        }
+        Ok(names)
+    }
+
     /// Reads the first `length` bytes of an object.
     pub async fn read_head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket).key(self.object_key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
+        let refusal = object.as_ref().err().and_then(SdkError::raw_response);
+        if refusal.is_some_and(|refusal| refusal.status().as_u16() == RANGE_NOT_SATISFIABLE) {
+            // The object is empty.
+            return Ok(Vec::new());
+        }
         let (mut body, mut head) = (object.map_err(to_io_error)?.body, Vec::new());
         // Stop at `length`, because a store may ignore the range and send the whole object.
         while (head.len() as u64) < length
@@ -111,7 +164,7 @@ impl Bucket {
         let checksum = tokio::task::spawn_blocking(move || content_md5(std::fs::File::open(path)?));
         let checksum = checksum.await.map_err(io::Error::other)??;
         let body = ByteStream::from_path(from).await.map_err(io::Error::other)?;
-        self.upload(name, (body, bytes, checksum), &[]).await
+        self.upload(name, (body, bytes, checksum), &[], None).await
     }
 
     pub async fn put_bytes(
@@ -121,7 +174,16 @@ impl Bucket {
         metadata: &[(&str, &str)],
     ) -> io::Result<()> {
         let (length, checksum) = (bytes.len() as u64, content_md5(&bytes[..])?);
-        self.upload(name, (bytes.into(), length, checksum), metadata).await
+        self.upload(name, (bytes.into(), length, checksum), metadata, None).await
+    }
+
+    /// Makes one attempt. After a lost answer, a second one would overwrite the object.
+    pub async fn put_once(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
+        let hashing = tokio::task::spawn_blocking(move || (content_md5(&bytes[..]), bytes));
+        let (checksum, bytes) = hashing.await?;
+        let length = bytes.len() as u64;
+        self.upload(name, (bytes.into(), length, checksum?), &[], Some(RetryConfig::disabled()))
+            .await
     }
 
     async fn upload(
@@ -129,11 +191,13 @@ impl Bucket {
         name: &str,
         (body, bytes, checksum): (ByteStream, u64, String),
         metadata: &[(&str, &str)],
+        retries: Option<RetryConfig>,
     ) -> io::Result<()> {
         let request = self.client.put_object().bucket(&self.bucket).key(self.object_key(name));
         let request =
             metadata.iter().fold(request, |request, (name, value)| request.metadata(*name, *value));
-        let config = aws_sdk_s3::config::Builder::default().timeout_config(timeouts(bytes));
+        let mut config = aws_sdk_s3::config::Builder::default().timeout_config(timeouts(bytes));
+        config.set_retry_config(retries);
         let request = request.body(body).content_md5(checksum).customize().config_override(config);
         request.send().await.map(drop).map_err(to_io_error)
     }

@@ -7,6 +7,7 @@
 
 mod accounts;
 mod audited;
+mod backup_status;
 mod break_glass;
 mod clock;
 mod declared_state;

@@ -12,13 +12,12 @@ use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_audit::Parameters;
 use keystead_crypto::fips;
 use keystead_crypto::seal::{self, WrappedRootKey};
-use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
 use keystead_lifecycle::seals::{
     self, AutomaticSeals, ManualSealOptions, NewSeal, SealStatus, UnsealError, UnsealProgress,
     has_manual_seal, seal_setup_warnings, seal_statuses,
 };
-use keystead_lifecycle::{backup, backup_folder, rewrap};
+use keystead_lifecycle::{backup, rewrap};
 use keystead_region::region::RegionServer;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
@@ -27,7 +26,7 @@ use zeroize::Zeroizing;
 use super::audited::describe_result;
 use super::errors::{change_failed, seal_change_failed};
 use super::service::AdminService;
-use super::{break_glass, salvage};
+use super::{backup_status, break_glass, salvage};
 use crate::served_region::ServedRegion;
 
 /// How long a call tries to open the seals if it needs the result only to add warnings.
@@ -326,29 +325,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
         let input = request.get_ref();
         let call = self.call(&request, "BackupSchedule", &input.region);
-        call.read(async {
-            let region = self.served_region(&input.region)?;
-            let Some(schedule) = &region.maintenance.backups else {
-                return Ok(proto::BackupScheduleResponse::default());
-            };
-            let ages = backup_folder::backup_ages(&region.server, schedule).await;
-            let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
-            Ok(proto::BackupScheduleResponse {
-                folder: schedule.dir.display().to_string(),
-                every_ms: millis(schedule.interval),
-                keep: u32::try_from(schedule.keep_count).unwrap_or(u32::MAX),
-                age_ms: ages.newest.map(millis),
-                restored_age_ms: ages.newest_verified.map(millis),
-                failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
-                removal_failure: schedule.last_removal_failure.load().as_deref().cloned(),
-                copies: schedule
-                    .copy_destinations
-                    .iter()
-                    .map(|place| copy_status_to_proto(place.status()))
-                    .collect(),
-            })
-        })
-        .await
+        call.read(async { backup_status::describe(self.served_region(&input.region)?).await }).await
     }
 
     type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
@@ -478,19 +455,4 @@ fn progress_to_proto(progress: UnsealProgress) -> proto::UnsealProgress {
     let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
     let (given, needed) = (number(progress.shares_given), number(progress.shares_needed));
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }
-}
-
-fn copy_status_to_proto(
-    CopyStatus { location: place, newest_backup_age: age, failure, removal_failure }: CopyStatus,
-) -> proto::BackupCopies {
-    proto::BackupCopies {
-        place,
-        age_ms: age.map(millis),
-        failure: failure.unwrap_or_default(),
-        removal_failure,
-    }
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

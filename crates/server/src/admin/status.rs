@@ -54,7 +54,10 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         diverged: status.diverged_at,
         incarnation: status.cluster_identity.incarnation.to_string(),
         other_incarnations: status.other_incarnations.iter().map(ToString::to_string).collect(),
-        forked: status.fork.map(|fork| fork.witness),
+        forked: status.fork.map(|fork| match fork.is_archive {
+            true => format!("the archive in {}", fork.witness),
+            false => fork.witness,
+        }),
     }
 }
 

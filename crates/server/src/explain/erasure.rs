@@ -41,7 +41,7 @@ impl Explainer<'_> {
             exists: present.is_some(),
             nodes: members.collect(),
             copies: lost
-                .map(|lost| state_copies_before(self.region, maintenance, lost.at))
+                .map(|lost| state_copies_before(self.region, maintenance, lost))
                 .unwrap_or_default(),
         })
     }

@@ -1,0 +1,149 @@
+"""A restore brings back what was archived, and names what it cannot."""
+
+import datetime
+import json
+import shutil
+import time
+
+import pytest
+from archive_sites import (
+    PATIENCE_SECONDS,
+    archiving,
+    await_archived,
+    encrypt,
+    lose_site,
+    new_key,
+    opens,
+    refusal,
+    restore,
+    segments,
+)
+from expect import refused
+from node import eventually
+from sealing import PASSPHRASE, add, seal_file, tell
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with archiving(tmp_path) as cluster:
+        yield cluster
+
+
+def test_keys_revocations_and_their_records_survive_the_site(cluster, kms):
+    [node] = cluster.nodes
+    iam, rotated, disabled = node.client("iam"), new_key(kms), new_key(kms)
+    iam.create_user(UserName="left")
+    access = iam.create_access_key(UserName="left")["AccessKey"]
+    iam.delete_access_key(UserName="left", AccessKeyId=access["AccessKeyId"])
+    # These records leave the state, and the later ones are still in it.
+    for waits in True, False:
+        eventually(
+            lambda waits=waits: bool(node.metric("keystead_audit_waiting_changes")) == waits,
+            PATIENCE_SECONDS,
+            node.last_words,
+        )
+    kms.rotate_key_on_demand(KeyId=rotated)
+    blob = encrypt(kms, rotated)
+    kms.disable_key(KeyId=disabled)
+    await_archived(node)
+
+    kms = restore(lose_site(cluster), cluster.place)
+    assert opens(kms, blob)
+    with refused("DisabledException"):
+        encrypt(kms, disabled)
+    with refused("UnrecognizedClientException"):
+        node.client(credentials=(access["AccessKeyId"], access["SecretAccessKey"])).list_keys()
+    new_key(kms)
+    names = [json.loads(line)["eventName"] for line in node.done("audit", "export").splitlines()]
+    counts = [names.count(name) for name in ("CreateKey", "DeleteAccessKey", "DisableKey")]
+    assert counts == [3, 1, 1]
+
+    # The place now has two archives, and the second continues the first.
+    later = encrypt(kms, new_key(kms))
+    await_archived(node)
+    kms = restore(lose_site(cluster), cluster.place)
+    assert opens(kms, blob) and opens(kms, later)
+
+
+def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
+    [node], [archive] = cluster.nodes, cluster.place.glob("archive-*")
+    time.sleep(0.1)
+    moment = datetime.datetime.now(datetime.UTC).isoformat()
+    time.sleep(0.1)
+    later = new_key(kms)
+    kms.rotate_key_on_demand(KeyId=key)
+    material = kms.describe_key(KeyId=key)["KeyMetadata"]["CurrentKeyMaterialId"]
+    blob = encrypt(kms, key)
+    kms.disable_key(KeyId=key)
+    await_archived(node)
+    lose_site(cluster)
+    assert "begins after" in refusal(node, cluster.place, "--until", "2020-01-01T00:00:00Z")
+
+    asked = tell(node, "no", "backup", "restore", cluster.place, "--until", moment)
+    keys, revocations = asked.stdout.split("Revocations")
+    assert asked.returncode == 1 and later in keys and material in keys
+    assert ["key", "disabled", key] in [line.split() for line in revocations.splitlines()]
+
+    kms = restore(node, cluster.place, "--until", moment)
+    assert [one["KeyId"] for one in kms.list_keys()["Keys"]] == [key]
+    node.done("cluster", "salvage", archive, "--all", "--yes")
+    assert opens(kms, blob) and len(kms.list_keys()["Keys"]) == 2
+
+
+def test_nothing_is_skipped_without_the_operators_word(cluster, kms):
+    [node], keys, files = cluster.nodes, [], []
+    for _ in range(3):
+        keys.append(new_key(kms))
+        await_archived(node)
+        files.append(segments(cluster.place)[-1])
+    lose_site(cluster)
+    files[1].unlink()
+    assert f"{files[1].name} is missing" in refusal(node, cluster.place)
+    assert node.run("backup", "verify", cluster.place).returncode == 1
+    kms = restore(node, cluster.place, "--skip-damaged")
+    assert {one["KeyId"] for one in kms.list_keys()["Keys"]} == {keys[0], keys[2]}
+
+
+def test_only_the_new_seal_opens_the_segments_after_root_rotate(cluster, kms, tmp_path):
+    [node], old, new = cluster.nodes, tmp_path / "old", tmp_path / "new"
+    old.write_text(PASSPHRASE)
+    new.write_text("another passphrase, as long")
+    add(node, "--passphrase", secret=PASSPHRASE)
+    blobs = [encrypt(kms, new_key(kms))]
+    await_archived(node)
+    assert tell(node, new.read_text(), "root", "rotate", "--passphrase", "--yes").returncode == 0
+    blobs.append(encrypt(kms, new_key(kms)))
+    await_archived(node)
+    lose_site(cluster)
+    seal_file(node).unlink()
+    assert "needs a seal from after" in refusal(node, cluster.place, "--secret-file", old)
+    kms = restore(node, cluster.place, "--secret-file", new)
+    assert all(opens(kms, blob) for blob in blobs)
+
+
+def test_a_drill_writes_beside_the_original_and_is_not_taken_for_it(cluster, kms):
+    [node], [archive] = cluster.nodes, cluster.place.glob("archive-*")
+    drill = cluster.add(2, {"cluster": {"seeds": []}}).configure()
+    of_drill = restore(drill, cluster.place)
+    own = new_key(kms)
+    await_archived(node)
+    for _ in range(10):
+        new_key(of_drill)
+    await_archived(drill)
+    node.restart()
+    lose_site(cluster)
+    assert str(archive) in refusal(node, cluster.place).partition("Name one")[2]
+    assert [one["KeyId"] for one in restore(node, archive).list_keys()["Keys"]] == [own]
+
+
+def test_a_newer_backup_is_preferred_to_an_archive_that_was_turned_off(cluster):
+    [node] = cluster.nodes
+    node.own = {"backup": {"archive": False}}
+    kms = node.configure().restart().client()
+    blob = encrypt(kms, new_key(kms))
+    node.stop()
+    copies = set(cluster.place.glob("*.backup"))
+    shutil.rmtree(cluster.settings["backup"]["folder"])
+    node.start()
+    eventually(lambda: set(cluster.place.glob("*.backup")) - copies, 60, node.last_words)
+    assert opens(restore(lose_site(cluster), cluster.place), blob)
