@@ -51,6 +51,19 @@ const REQUIRED_DISASTERS: [&str; 12] = [
     "rollbacks found out",
 ];
 
+/// The events that must occur with `--archive`.
+const REQUIRED_OF_ARCHIVE: [&str; 9] = [
+    "archives shortened",
+    "crashes of a leader",
+    "cuts of a leader",
+    "first uses of material",
+    "outages of the store",
+    "quiet periods",
+    "restores over a gap",
+    "rollbacks found out",
+    "uses of earlier material",
+];
+
 /// Runs with fewer seeds than this are not checked for `REQUIRED_EVENTS`.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
@@ -63,12 +76,15 @@ pub struct Options {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of faults per seed; default: 30, or 6 disasters.
+    /// Number of faults per seed; default: 30, or 6 with --disasters or --archive.
     #[arg(long)]
     steps: Option<usize>,
     /// Roll back, lose and copy any set of disks, let any clocks go wrong, and follow the runbooks.
     #[arg(long)]
     disasters: bool,
+    /// Write an archive to a store with outages, and restore it again and again.
+    #[arg(long, conflicts_with = "disasters")]
+    archive: bool,
     /// Print every event of the simulation.
     #[arg(long)]
     trace: bool,
@@ -76,8 +92,24 @@ pub struct Options {
 
 impl Options {
     fn steps(&self) -> usize {
-        self.steps.unwrap_or(if self.disasters { 6 } else { 30 })
+        self.steps.unwrap_or(if self.disasters || self.archive { 6 } else { 30 })
     }
+
+    fn kind(&self) -> Kind {
+        if self.disasters {
+            Kind { flag: " --disasters", run: sim::disaster::run, required: &REQUIRED_DISASTERS }
+        } else if self.archive {
+            Kind { flag: " --archive", run: sim::archive::run, required: &REQUIRED_OF_ARCHIVE }
+        } else {
+            Kind { flag: "", run: sim::run, required: &REQUIRED_EVENTS }
+        }
+    }
+}
+
+struct Kind {
+    flag: &'static str,
+    run: fn(u64, usize) -> Result<Report>,
+    required: &'static [&'static str],
 }
 
 /// Runs the seeds, as many at a time as there are processors.
@@ -91,7 +123,7 @@ pub fn run(options: &Options) -> Result<CheckReport> {
             *counts.entry(what).or_default() += count;
         }
         let (seed, steps) = (report.seed, options.steps());
-        let kind = if options.disasters { " --disasters" } else { "" };
+        let kind = options.kind().flag;
         let again = format!("--seed {seed} --seeds 1 --steps {steps} --trace{kind}");
         for violation in &report.violations {
             outcome.add_violation(format!(
@@ -100,7 +132,7 @@ pub fn run(options: &Options) -> Result<CheckReport> {
             ));
         }
     }
-    let required = if options.disasters { &REQUIRED_DISASTERS[..] } else { &REQUIRED_EVENTS };
+    let required = options.kind().required;
     for what in required.iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
         outcome.require(counts.get(what) > Some(&0), || format!("nothing shown: no {what}"));
     }
@@ -132,7 +164,7 @@ fn run_all_seeds(options: &Options) -> Result<Vec<Report>> {
 }
 
 fn run_seed(seed: u64, options: &Options) -> Result<Report> {
-    let run = if options.disasters { sim::disaster::run } else { sim::run };
+    let run = options.kind().run;
     let report = run(seed, options.steps())?;
     if options.trace {
         let mut output = io::stdout().lock();

@@ -12,6 +12,7 @@
 //! order, and seeding that order needs a global compiler flag. The simulation is written not to
 //! depend on that order, and nearly every seed gives the same trace each time.
 
+pub mod archive;
 mod clients;
 mod clock;
 mod commands;
@@ -21,6 +22,7 @@ mod fault_schedule;
 mod faults;
 mod host;
 mod image;
+mod key_commands;
 mod ledger;
 mod network;
 #[cfg(test)]

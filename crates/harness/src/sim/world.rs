@@ -40,7 +40,7 @@ pub(super) struct World {
     /// Held while a temporary member is added and removed, so that there is at most one.
     pub(super) temp_member_lock: tokio::sync::Mutex<()>,
     members: usize,
-    cluster: Arc<SimulatedRegion>,
+    pub(super) cluster: Arc<SimulatedRegion>,
     sim_start: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,

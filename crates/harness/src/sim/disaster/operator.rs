@@ -13,10 +13,10 @@ use tokio::time::{sleep, timeout};
 
 use super::judge::served_view;
 use super::site::Site;
-use super::workload::{propose, propose_patiently};
 use crate::sim::fault_schedule::MEMBER_COUNT;
 use crate::sim::host::Host;
 use crate::sim::image::DiskImage;
+use crate::sim::key_commands::{propose, propose_patiently};
 use crate::sim::network::HostId;
 
 /// How long the members have, once all run and reach each other, to find out what was lost.

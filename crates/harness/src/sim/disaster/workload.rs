@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use fastrand::Rng;
+use keystead_state::CLUSTER_VERSION;
+use keystead_state::proto;
 use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{CLUSTER_VERSION, Command};
-use keystead_types::{KeyId, KeySpec, KeyUsage, Origin};
+use keystead_types::KeyId;
 use tokio::time::sleep;
 
 use super::judge::served_view;
 use super::site::Site;
 use crate::sim::commands::create_account;
 use crate::sim::fault_schedule::MEMBER_COUNT;
-use crate::sim::host::{Host, RunningNode};
+use crate::sim::host::RunningNode;
+use crate::sim::key_commands::{KEY_OWNER, create_key, key_id, propose, propose_patiently};
 use crate::sim::world::World;
 
-const KEY_OWNER: u64 = 1;
 const SCHEDULER_INTERVAL: Duration = Duration::from_secs(1);
 /// Clients schedule the deletion of one key in this many.
 const DOOMED_ONE_IN: u8 = 10;
@@ -68,53 +68,6 @@ pub(super) async fn delete_keys_when_due(world: &World) {
             }
         }
     }
-}
-
-/// Returns the log index of the change.
-pub(super) async fn propose(host: &Host, operation: Operation) -> Result<u64> {
-    let one = host.running_node().context("the node is down")?;
-    let command = Command {
-        request_id: keystead_crypto::random::bytes::<32>()?.into(),
-        version: CLUSTER_VERSION,
-        authorised_at: u64::MAX,
-        operation: Some(operation),
-        ..Command::default()
-    };
-    let answer = one.unless_crashed(one.node.propose(command)).await;
-    let (outcome, index) = answer.context("the node has crashed")??;
-    ensure!(!matches!(outcome.result, Some(outcome::Result::Rejected(_))), "{outcome:?}");
-    Ok(index)
-}
-
-/// Repeats a change once, as a person would.
-pub(super) async fn propose_patiently(host: &Host, operation: Operation) -> Result<u64> {
-    match propose(host, operation.clone()).await {
-        Err(_) => propose(host, operation).await,
-        done => done,
-    }
-}
-
-fn key_id(number: u128) -> KeyId {
-    KeyId::from_random(number.to_be_bytes(), false)
-}
-
-fn create_key(key: KeyId) -> Operation {
-    let origin = Origin::AwsKms.code().into();
-    Operation::CreateKey(proto::CreateKey {
-        key: Some(key.into()),
-        account: KEY_OWNER,
-        spec: KeySpec::SymmetricDefault.code().into(),
-        usage: KeyUsage::EncryptDecrypt.code().into(),
-        origin,
-        material: Some(proto::MaterialRecord {
-            id: key.bytes().repeat(2),
-            wrapped: key.bytes().to_vec(),
-            origin,
-            state: proto::MaterialState::Current.into(),
-            ..Default::default()
-        }),
-        ..Default::default()
-    })
 }
 
 fn schedule_deletion(key: KeyId, window_days: u32) -> Operation {
