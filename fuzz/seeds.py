@@ -103,6 +103,7 @@ def main():
     write(folder, "attestation", parser_seeds.attestations(), words=False)
     write(folder, "proxy", parser_seeds.proxy_headers(), words=False)
     write(folder, "backup", backup_seeds.backups(ROOT / "tests/data"), words=False)
+    write(folder, "archive", backup_seeds.archives(), words=False)
 
 
 if __name__ == "__main__":
