@@ -49,7 +49,8 @@ groups:
           summary: Disks were rolled back, and members have different histories. {{ $labels.instance }} serves no requests.
           runbook: >-
             Keep every data directory. Compare the members' files `diverged-*.backup` with `keystead backup compare`.
-            Stop all members, and run `keystead cluster recover` on the one whose history shall go on.
+            Stop all members, and run `keystead cluster recover` on the one whose history shall go on. If
+            `keystead status` on any member names the archive, run `keystead backup restore` with that instead.
 
       - alert: KeysteadStateDiverged
         expr: keystead_state_diverged == 1
@@ -325,6 +326,26 @@ groups:
           runbook: >-
             `keystead backup schedule` shows the error. Check that the bucket or directory exists, and that the
             node's credentials are valid.
+
+      - alert: KeysteadArchiveBehind
+        expr: keystead_archive_lag_seconds > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.place }} lacks changes that {{ $labels.instance }} has: they would be lost with the site."
+          runbook: >-
+            `keystead backup schedule` shows the error, and what is at stake. Check that the bucket or directory exists
+            and has space, and that the node's credentials are valid. The archive then catches up.
+
+      - alert: KeysteadArchiveFails
+        expr: keystead_archive_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write, test or shorten the archive in {{ $labels.place }}."
+          runbook: >-
+            `keystead backup schedule` shows the errors, and `keystead backup verify` with that place names damaged
+            files. With `backup.archive_before_use`, no key can be created or rotated while no place takes segments.
 
       - alert: KeysteadErasureLate
         expr: keystead_erasure_pending_seconds > keystead_erasure_limit_seconds

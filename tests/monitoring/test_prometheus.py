@@ -27,6 +27,7 @@ def cluster(tmp_path_factory):
         first.environment = first.environment | {
             "KEYSTEAD_BACKUP_FOLDER": str(tmp_path_factory.mktemp("backups")),
             "KEYSTEAD_BACKUP_COPY_TO": str(tmp_path_factory.mktemp("copies")),
+            "KEYSTEAD_BACKUP_ARCHIVE": "true",
         }
         first.restart()
         first.client().create_key()
