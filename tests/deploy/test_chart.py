@@ -174,6 +174,15 @@ def test_each_pod_has_its_own_places_for_copies(everything):
     assert variables["KEYSTEAD_BACKUP_COPY_TO"] == "s3://b/p/keystead-1,/var/backups/keystead"
 
 
+def test_all_pods_write_one_archive(everything):
+    server = container_of(pod(everything)["spec"])
+    variables = environment_of(server, {"metadata.name": "keystead-1"}, {"aws": {}})
+    bucket, directory = variables["KEYSTEAD_BACKUP_ARCHIVE_TO"].split(",")
+    assert (variables["KEYSTEAD_BACKUP_ARCHIVE"], bucket) == ("true", "s3://b/p/")
+    mount = {"name": "backups", "mountPath": directory, "subPath": "archive"}
+    assert mount in server["volumeMounts"]
+
+
 def test_audit_values_are_variables_so_that_released_images_start(everything):
     assert settings(everything)["audit"] == {"path": "/var/log/keystead/audit.json"}
     variables = audit_variables(everything)

@@ -74,7 +74,9 @@ def assert_back(here, heading, blob):
 @pytest.mark.runs("docs/helm-runbooks.md", "Restore from S3")
 def test_the_cluster_comes_back_from_s3(here):
     here.start_client()
-    here.install(**start_seaweedfs(here))
+    values = start_seaweedfs(here)
+    values["backup"]["archive"] = False
+    here.install(**values)
     blob = here.call("encrypt")
     await_new_copy(here)
     here.lose(PODS, ["data", "audit"])
@@ -89,6 +91,21 @@ def test_the_cluster_comes_back_from_s3(here):
     assert_stranded(here, PODS[:2])
     here.lose(PODS[2:])
     assert_back(here, "Restore from S3", blob)
+
+
+def test_the_archive_has_the_keys_since_the_last_backup(here):
+    here.start_client()
+    values = start_seaweedfs(here)
+    values["backup"] |= {"every": "24h", "archiveBeforeUse": True}
+    here.install(**values)
+    here.until(lambda: all("backup copied" in here.logs(pod) for pod in PODS))
+    blobs = []
+    for _ in range(2):
+        blobs.append(here.call("encrypt"))
+        here.lose(PODS, ["data", "audit"])
+        assert_stranded(here, PODS)
+        assert_back(here, "Restore from S3", blobs[-1])
+    assert here.call("decrypt", blobs[0]) == "old"
 
 
 @pytest.mark.runs("docs/helm-runbooks.md", "Recover from one volume")

@@ -70,12 +70,20 @@ backup:
     endpoint: ""
   # A PersistentVolumeClaim that all pods can write to.
   claim: ""
+  # Whether each change goes to s3.url and the claim within two seconds.
+  archive: true
+  # Whether new key material serves only when the archive has it.
+  archiveBeforeUse: false
 
 # While fromBackup or fromPod is set, the pods are stopped, and a Job recovers the cluster.
 recovery:
-  # A backup, or a place with scheduled ones: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.
+  # A backup, or a place with the archive or scheduled backups: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.
   # With `upload`, the Job waits for a file from you.
   fromBackup: ""
+  # Leave out the archive's changes after this time, such as "2026-12-24T18:00:00Z".
+  until: ""
+  # Go on without the files of the archive that are missing, altered or foreign.
+  skipDamaged: false
   # The pod whose volume is left, such as keystead-1.
   fromPod: ""
   # With fromPod: go on with its state, although it was rolled back, has forked or has diverged.

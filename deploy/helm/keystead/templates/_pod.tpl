@@ -99,9 +99,26 @@ earlier images start.
 - name: KEYSTEAD_BACKUP_COPY_TO
   value: {{ join "," . | quote }}
 {{- end }}
+{{- include "keystead.archiveEnv" . }}
 {{- include "keystead.auditEnv" . }}
 {{- with .Values.env }}
 {{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* All pods write one archive. */}}
+{{- define "keystead.archiveEnv" -}}
+{{- $places := list }}
+{{- with .Values.backup.s3.url }}{{ $places = append $places . }}{{ end }}
+{{- if .Values.backup.claim }}{{ $places = append $places "/var/backups/keystead-archive" }}{{ end }}
+{{- if and $places .Values.backup.archive }}
+- {name: KEYSTEAD_BACKUP_ARCHIVE, value: "true"}
+- {name: KEYSTEAD_BACKUP_ARCHIVE_TO, value: {{ join "," $places | quote }}}
+{{- if .Values.backup.archiveBeforeUse }}
+- {name: KEYSTEAD_BACKUP_ARCHIVE_BEFORE_USE, value: "true"}
+{{- end }}
+{{- else if .Values.backup.archiveBeforeUse }}
+{{- fail "backup.archiveBeforeUse requires backup.archive=true, and backup.s3.url or backup.claim" }}
 {{- end }}
 {{- end -}}
 

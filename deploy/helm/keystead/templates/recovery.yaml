@@ -4,6 +4,7 @@
 {{- $recovery := .Values.recovery }}
 {{- if and $recovery.fromBackup $recovery.fromPod }}{{ fail "set recovery.fromBackup or recovery.fromPod, not both" }}{{ end }}
 {{- if and $recovery.chooseThisState $recovery.fromBackup }}{{ fail "recovery.chooseThisState is only for recovery.fromPod" }}{{ end }}
+{{- if and (or $recovery.until $recovery.skipDamaged) $recovery.fromPod }}{{ fail "recovery.until and recovery.skipDamaged are only for recovery.fromBackup" }}{{ end }}
 {{- $awaitsUpload := eq (toString $recovery.fromBackup) "upload" }}
 {{- $pods := list }}
 {{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
@@ -52,6 +53,12 @@ spec:
             - recover
             {{- with $recovery.fromBackup }}
             - {{ ternary "/upload/backup" . $awaitsUpload | toJson }}
+            {{- end }}
+            {{- with $recovery.until }}
+            - {{ printf "--until=%s" . | toJson }}
+            {{- end }}
+            {{- if $recovery.skipDamaged }}
+            - --skip-damaged
             {{- end }}
             {{- if $recovery.chooseThisState }}
             - --choose-this-state

@@ -75,6 +75,7 @@ spec:
             {{- end }}
             {{- if .Values.backup.claim }}
             - {name: backups, mountPath: /var/backups/keystead, subPathExpr: $(KEYSTEAD_NAME)}
+            - {name: backups, mountPath: /var/backups/keystead-archive, subPath: archive}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
           startupProbe:
