@@ -1,6 +1,7 @@
 """Disks that were lost."""
 
 import pytest
+from machine import eventually
 
 PAGE = "docs/backup-and-recovery.md"
 DATA = "/var/lib/keystead"
@@ -55,3 +56,24 @@ def test_regions(configured, text):
     us.background[-1].kill()
     [fail_over] = text(page, "Fail over from a lost Region")
     eu.run(fail_over, answers=["yes"])
+
+
+@pytest.mark.runs("docs/archive.md", "What a loss would cost")
+@pytest.mark.runs("docs/archive-restore.md", "Restore everything", "Stop earlier")
+def test_the_archive(configured, text):
+    [machine] = configured("kms-0")
+    path, page = "/etc/keystead/keystead.toml", "docs/archive-restore.md"
+    [section] = text("docs/archive.md", "Turn it on", "toml")
+    section = section.replace("s3://my-bucket/keystead", "/mnt/other-site")
+    machine.write(path, machine.read(path) + section)
+    machine.run("mkdir -p /mnt/other-site")
+    machine.follow("keystead cluster init --account 111122223333\nkeystead server")
+    [schedule] = text("docs/archive.md", "What a loss would cost")
+    eventually(lambda: "no change" in machine.run(f"{schedule.strip()} || true"), 60)
+    machine.background[-1].terminate()
+    machine.background[-1].wait()
+    now = machine.run("sleep 1; date -u +%FT%TZ").strip()
+    [earlier], [everything] = text(page, "Stop earlier"), text(page, "Restore everything")
+    for commands in earlier.replace("2026-12-24T18:00:00Z", now), everything:
+        machine.run(f"rm -r {DATA}/*")
+        machine.follow(commands, answers=["yes"])
