@@ -123,3 +123,9 @@ def test_a_replica_waits_for_the_archive_of_its_region(tmp_path):
                 encrypt(there, key)
         await_withheld(node, 0)
         assert opens(here, encrypt(there, key))
+
+        first = material_in_use(here, key)
+        with outage(cluster):
+            here.rotate_key_on_demand(KeyId=key)
+            eventually(lambda: material_in_use(here, key) != first, 60, node.last_words)
+            assert opens(there, encrypt(here, key)) and material_in_use(there, key) == first

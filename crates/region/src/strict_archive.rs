@@ -33,6 +33,22 @@ impl RegionServer {
         self.unwrapped_material(view, key, material)
     }
 
+    /// Like [`Self::material_for_use`], for a symmetric ciphertext. A related key in another Region may
+    /// already encrypt with material that waits here, and a key that serves must keep up with it.
+    pub fn material_for_decryption(
+        &self,
+        view: &View,
+        key: &Key,
+        material: &Material,
+    ) -> Result<Arc<KeyMaterial>, Error> {
+        if key.multi_region.is_some()
+            && view.strict_archive().material_for_encryption(key).is_some()
+        {
+            return self.unwrapped_material(view, key, material);
+        }
+        self.material_for_use(view, key, material)
+    }
+
     /// Chooses the material of a new symmetric ciphertext.
     pub fn material_for_encryption<'k>(
         &self,

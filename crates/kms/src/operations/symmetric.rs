@@ -48,7 +48,7 @@ pub(super) async fn decrypt(
     let invalid = || Error::without_message(ErrorCode::InvalidCiphertextException);
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
-    let material = call.region.material_for_use(&call.view, key, record)?;
+    let material = call.region.material_for_decryption(&call.view, key, record)?;
     if key.backing_key.is_some() {
         let decrypting = custom_store_key::decrypt(call, key, &material, context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));
