@@ -87,7 +87,8 @@ impl fmt::Display for Fork {
                 f,
                 "this cluster was rolled back: its archive in {} has changes that it lacks. Stop \
                  all members, move their data directories aside, and run `keystead backup restore` \
-                 with that place. Keep the directories until `keystead cluster salvage` finds \
+                 with the place that reaches furthest, as `keystead backup verify` shows. \
+                 Keep the directories until `keystead cluster salvage` finds \
                  nothing in them",
                 self.witness
             );
@@ -97,7 +98,8 @@ impl fmt::Display for Fork {
             "disks of this cluster were rolled back, and its members now have different histories, \
              as {} has shown. Keep every data directory, stop all members, and run `keystead \
              cluster recover --choose-this-state` on the one whose history shall go on. `keystead \
-             cluster salvage` then adds the keys of the others",
+             cluster salvage` then adds the keys of the others. But if a member says that the archive \
+             is ahead, follow its advice",
             self.witness
         )
     }

@@ -64,15 +64,16 @@ impl Situation {
             ),
             Self::Forked => (
                 "The members have different histories, and each may have the only copy of a key.",
-                "Keep every data directory. Stop all members, and run `keystead cluster recover \
+                "If another member reports BehindArchive, follow its advice. Otherwise: \
+                 Keep every data directory. Stop all members, and run `keystead cluster recover \
                  --choose-this-state` on one that was not rolled back; `keystead backup compare` \
                  shows what each has. Then add the keys of the others with `keystead cluster salvage`.",
             ),
             Self::BehindArchive => (
                 "The cluster was rolled back: its archive has changes that it lacks.",
                 "Stop all members, move their data directories aside, and run `keystead backup \
-                 restore` with the place of the archive. Keep the directories for `keystead cluster \
-                 salvage`.",
+                 restore` with the place whose archive reaches furthest. Keep the directories for \
+                 `keystead cluster salvage`.",
             ),
             Self::Diverged => (
                 "The state of this node differs from the majority's.",
