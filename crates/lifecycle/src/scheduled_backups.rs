@@ -19,7 +19,8 @@ const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than a starting node waits for its archive.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Makes the scheduled backups forever.
 pub async fn run_backups(server: &Arc<RegionServer>, schedule: &Schedule) {

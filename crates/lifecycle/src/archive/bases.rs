@@ -105,12 +105,15 @@ async fn survey(Archiver { place, folder, .. }: &Archiver<'_>) -> io::Result<()>
     let others = others.filter(|id| id.cluster == folder.id.cluster && *id != folder.id);
     let other_archives = others.map(|id| place.folder(id).location).collect();
     let bases = Vec::from_iter(paths.iter().filter_map(|path| BaseName::parse(path)));
+    let lacks_base = bases.is_empty() && !segments.is_empty();
+    if lacks_base {
+        place.report::<()>(Work::Verification, Err(io::Error::other("all bases are missing")));
+    }
     let mut status = place.lock();
     let newest = |bases: &[BaseName]| bases.last().map(|base| base.index);
     let has_new_base =
         status.survey.as_ref().is_some_and(|old| newest(&old.bases) < newest(&bases));
-    status.needs_base =
-        (status.needs_base && !has_new_base) || (bases.is_empty() && !segments.is_empty());
+    status.needs_base = (status.needs_base && !has_new_base) || lacks_base;
     status.survey = Some(Survey { bases, earliest_index, other_archives });
     Ok(())
 }
@@ -128,7 +131,7 @@ async fn remove_old(archiver: &Archiver<'_>, own_base: BaseName) -> io::Result<b
     if !bases.contains(&own_base) {
         return Ok(true);
     }
-    let oldest = oldest_to_keep(&bases, own_base, place.retention).index;
+    let Some(oldest) = oldest_to_keep(&bases, own_base, place.retention) else { return Ok(true) };
     // Bases go first: segments before the oldest base are no damage.
     remove_all(folder, paths, |path| BaseName::parse(path).is_some_and(|base| base.index < oldest))
         .await?;
@@ -147,22 +150,18 @@ async fn remove_old(archiver: &Archiver<'_>, own_base: BaseName) -> io::Result<b
     Ok(oldest < end)
 }
 
-/// Outages add bases. Those that follow each other closely count once, or the archive would reach back
-/// less far.
-fn oldest_to_keep(bases: &[BaseName], newest: BaseName, retention: Retention) -> BaseName {
-    let (mut oldest, mut counted, mut count) = (newest, newest, 1);
-    for base in bases.iter().rev().filter(|base| base.index < newest.index) {
-        if count >= retention.bases {
-            break;
-        }
-        oldest = *base;
-        if Duration::from_millis(counted.time.0.abs_diff(base.time.0))
-            >= retention.base_interval / 2
-        {
-            (counted, count) = (*base, count + 1);
-        }
-    }
-    oldest
+/// Returns the index of the oldest base to keep, once there are enough. Outages add bases: those that
+/// follow each other closely count once, or the archive would reach back less far.
+fn oldest_to_keep(bases: &[BaseName], newest: BaseName, retention: Retention) -> Option<u64> {
+    let earlier = |later: &BaseName| {
+        let distance = |base: &BaseName| Duration::from_millis(later.time.0.abs_diff(base.time.0));
+        let counts = |base: &BaseName| {
+            base.index < later.index && distance(base) >= retention.base_interval / 2
+        };
+        bases.iter().copied().rfind(counts)
+    };
+    let mut counted = std::iter::successors(Some(newest), earlier);
+    counted.nth(retention.bases.saturating_sub(1)).map(|base| base.index)
 }
 
 async fn remove_all(

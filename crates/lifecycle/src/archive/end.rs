@@ -1,8 +1,9 @@
 //! Finds the last segment of this cluster's history in a place.
 //!
 //! The first search after a start is the witness: a segment of a history that the cluster lacks shows
-//! that the cluster was rolled back. Later, such a segment comes from a copy of the cluster, and a copy
-//! must not stop the original.
+//! that the cluster was rolled back. So is the first search after the known end has vanished: the node
+//! may have started beside an empty mount point. At other times, such a segment comes from a copy of
+//! the cluster, and a copy must not stop the original.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -77,6 +78,12 @@ impl EndSearch {
         let (mut after, mut found) = (SegmentName::prefix(index), None);
         loop {
             let page = archiver.folder.page_of_segments(&after).await?;
+            if known.is_some_and(|end| {
+                after == SegmentName::prefix(end.segment.last)
+                    && !page.contains(&end.segment.to_string())
+            }) {
+                self.has_witnessed = false;
+            }
             for name in page.iter().rev().filter_map(|path| SegmentName::parse(path)) {
                 let end = match known {
                     Some(end) if end.segment == name => known,
@@ -97,10 +104,12 @@ impl EndSearch {
     async fn examine(&self, archiver: &Archiver<'_>, name: SegmentName) -> io::Result<Option<End>> {
         let Archiver { node, keyring, place, folder } = archiver;
         let head = folder.read_head(&name.to_string()).await?;
-        let Ok(segment) = Segment::parse(&head, &folder.id, name) else { return Ok(None) };
-        if !segment.has_proof(keyring) {
-            return Ok(None);
-        }
+        let segment = Segment::parse(&head, &folder.id, name).ok();
+        let Some(segment) = segment.filter(|segment| segment.has_proof(keyring)) else {
+            let error =
+                format!("{name} cannot be verified, and may have changes that the cluster lacks");
+            return Ok(place.report(Work::Verification, Err(io::Error::other(error))));
+        };
         // The place has answered, so the start must not go on without the result.
         let hold = (!self.has_witnessed).then(|| node.hold_reads());
         if is_own_history(node, name, &segment.header).await {

@@ -8,7 +8,7 @@ use futures::future::select_ok;
 use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
 use keystead_state::View;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::folder::ArchiveFolder;
 use super::names::{ArchiveId, BASES};
@@ -51,7 +51,7 @@ impl Archive {
             probe: Box::new(move || {
                 let probes =
                     select_ok(places.iter().map(|place| Box::pin(Arc::clone(place).probe())));
-                Box::pin(async move { matches!(timeout(PROBE_TIMEOUT, probes).await, Ok(Ok(_))) })
+                Box::pin(async move { probes.await.is_ok() })
             }),
         }
     }
@@ -152,18 +152,20 @@ impl ArchivePlace {
     }
 
     async fn probe(self: Arc<Self>) -> Result<(), ()> {
+        let asked_at = Instant::now();
         let _turn = self.probing.lock().await;
         if self.has_failed(Work::Segments) {
             return Err(());
         }
-        if self.lock().answered_at.is_some_and(|at| at.elapsed() < PROBE_INTERVAL) {
+        if self.lock().answered_at.is_some_and(|at| asked_at < at + PROBE_INTERVAL) {
             return Ok(());
         }
         // The place has no such folder, so the answer is short.
-        if let Err(error) = self.place.list(BASES, "", 1).await {
+        let listed = timeout(PROBE_TIMEOUT, self.place.list(BASES, "", 1)).await;
+        if let Err(error) = listed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             return self.report(Work::Segments, Err(error)).ok_or(());
         }
-        self.lock().answered_at = Some(tokio::time::Instant::now());
+        self.lock().answered_at = Some(Instant::now());
         Ok(())
     }
 }

@@ -18,6 +18,7 @@ pub enum Work {
     Bases,
     Retention,
     TestRestore,
+    Verification,
     Comparison,
 }
 
@@ -79,6 +80,7 @@ impl PlaceStatus {
 
     pub(super) fn note_end(&mut self, through: Option<(u64, UnixMillis)>) {
         (self.through, self.answered_at) = (through, Some(Instant::now()));
+        self.restored_at = through.and(self.restored_at);
         let through = self.through_index();
         self.changes.retain(|(index, _)| *index > through);
     }
@@ -91,6 +93,7 @@ impl fmt::Display for Work {
             Self::Bases => "bases",
             Self::Retention => "retention",
             Self::TestRestore => "test restore",
+            Self::Verification => "verification",
             Self::Comparison => "comparison",
         })
     }

@@ -258,7 +258,12 @@ impl Writer<'_> {
             _ => (bases::write_base(self.archiver, Arc::clone(&view)).await?, view),
         };
         self.unlinked_base = Some((base, Arc::clone(&view)));
+        let is_first = self.end.is_none();
         self.write_segment(base.index, Vec::new(), Some(base), &view).await?;
+        if is_first && view.key_count() > 0 {
+            let place = &self.archiver.place.location;
+            tracing::warn!(place, "found no archive in this place, and started one");
+        }
         // If the queue is full, retention follows the next base.
         let _ = self.base_events.try_send(BaseEvent::Written(base));
         Ok(())
