@@ -36,12 +36,9 @@ def test_keys_revocations_and_their_records_survive_the_site(cluster, kms):
     access = iam.create_access_key(UserName="left")["AccessKey"]
     iam.delete_access_key(UserName="left", AccessKeyId=access["AccessKeyId"])
     # These records leave the state, and the later ones are still in it.
-    for waits in True, False:
-        eventually(
-            lambda waits=waits: bool(node.metric("keystead_audit_waiting_changes")) == waits,
-            PATIENCE_SECONDS,
-            node.last_words,
-        )
+    time.sleep(1.5)
+    waiting = "keystead_audit_waiting_changes"
+    eventually(lambda: node.metric(waiting) == 0, PATIENCE_SECONDS, node.last_words)
     kms.rotate_key_on_demand(KeyId=rotated)
     blob = encrypt(kms, rotated)
     kms.disable_key(KeyId=disabled)
@@ -63,14 +60,18 @@ def test_keys_revocations_and_their_records_survive_the_site(cluster, kms):
     await_archived(node)
     kms = restore(lose_site(cluster), cluster.place)
     assert opens(kms, blob) and opens(kms, later)
+    assert access["AccessKeyId"] in node.done("audit", "export", "--operation", "DeleteAccessKey")
 
 
 def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
     [node], [archive] = cluster.nodes, cluster.place.glob("archive-*")
+    spared = new_key(kms)
+    kms.schedule_key_deletion(KeyId=spared)
     time.sleep(0.1)
     moment = datetime.datetime.now(datetime.UTC).isoformat()
     time.sleep(0.1)
     later = new_key(kms)
+    kms.cancel_key_deletion(KeyId=spared)
     kms.rotate_key_on_demand(KeyId=key)
     material = kms.describe_key(KeyId=key)["KeyMetadata"]["CurrentKeyMaterialId"]
     blob = encrypt(kms, key)
@@ -83,11 +84,12 @@ def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
     keys, revocations = asked.stdout.split("Revocations")
     assert asked.returncode == 1 and later in keys and material in keys
     assert ["key", "disabled", key] in [line.split() for line in revocations.splitlines()]
+    assert f"{spared} is pending deletion again" in asked.stderr
 
     kms = restore(node, cluster.place, "--until", moment)
-    assert [one["KeyId"] for one in kms.list_keys()["Keys"]] == [key]
+    assert {one["KeyId"] for one in kms.list_keys()["Keys"]} == {key, spared}
     node.done("cluster", "salvage", archive, "--all", "--yes")
-    assert opens(kms, blob) and len(kms.list_keys()["Keys"]) == 2
+    assert opens(kms, blob) and len(kms.list_keys()["Keys"]) == 3
 
 
 def test_nothing_is_skipped_without_the_operators_word(cluster, kms):
@@ -102,6 +104,30 @@ def test_nothing_is_skipped_without_the_operators_word(cluster, kms):
     assert node.run("backup", "verify", cluster.place).returncode == 1
     kms = restore(node, cluster.place, "--skip-damaged")
     assert {one["KeyId"] for one in kms.list_keys()["Keys"]} == {keys[0], keys[2]}
+
+
+def test_a_backup_takes_the_place_of_a_lost_base(cluster, kms, key, tmp_path):
+    [node], [base] = cluster.nodes, cluster.place.glob("archive-*/bases/*")
+    new_key(kms)
+    node.done("backup", "create", tmp_path / "backup")
+    kms.rotate_key_on_demand(KeyId=key)
+    blob = encrypt(kms, key)
+    await_archived(node)
+    lose_site(cluster)
+    base.write_bytes(b"")
+    assert "--base" in refusal(node, cluster.place, "--skip-damaged")
+    kms = restore(node, cluster.place, "--skip-damaged", "--base", tmp_path / "backup")
+    assert opens(kms, blob)
+
+
+def test_a_renamed_archive_is_not_overlooked_and_a_link_is_followed(cluster, kms, key):
+    [node], [archive], blob = cluster.nodes, cluster.place.glob("archive-*"), encrypt(kms, key)
+    await_archived(node)
+    lose_site(cluster)
+    renamed = archive.rename(archive.with_name("kept"))
+    assert "kept looks like an archive" in refusal(node, cluster.place)
+    archive.symlink_to(renamed)
+    assert opens(restore(node, cluster.place), blob)
 
 
 def test_only_the_new_seal_opens_the_segments_after_root_rotate(cluster, kms, tmp_path):

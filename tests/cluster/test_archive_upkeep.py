@@ -22,7 +22,7 @@ from archive_sites import (
 from expect import refused
 from importing import import_material, make_material, new_external_key
 from node import Server, eventually
-from sealing import away, page
+from sealing import NO_FILE, PASSPHRASE, add, away, page, seals, start_sealed, unseal
 
 
 def copy_disks(cluster):
@@ -72,17 +72,25 @@ def test_a_cluster_behind_its_archive_does_not_serve(tmp_path):
         assert opens(restore(lose_site(cluster), cluster.place), blob)
 
 
-def test_a_witness_that_returns_late_still_stops_the_cluster(tmp_path):
+@pytest.mark.parametrize("place", ["absent", "empty"])
+def test_a_witness_that_returns_late_still_stops_the_cluster(tmp_path, place):
     with archiving(tmp_path) as cluster:
         [node] = cluster.nodes
         copy_disks(cluster)
         lost = new_key(node.client())
         roll_back(cluster)
         with away(cluster.place):
+            if place == "empty":
+                cluster.place.mkdir()
             kms = node.start().client()
-            assert schedule(node)["LostWithSite"].startswith("unknown")
             for _ in range(20):
                 new_key(kms)
+            if place == "empty":
+                await_archived(node)
+                cluster.place.rename(tmp_path / "hidden")
+                new_key(kms)
+            else:
+                assert schedule(node)["LostWithSite"].startswith("unknown")
         await_verdict(node, may_serve=True)
         node.stop()
         assert "backup restore" in node.run("cluster", "recover", "--yes").stderr
@@ -99,6 +107,7 @@ def test_a_file_without_a_proof_stops_no_cluster(tmp_path):
             last.read_bytes().replace(last.name.encode(), name.encode())
         )
         node = cluster.nodes[0].restart()
+        assert name in str(schedule(node)["Archives"][0]["Failures"])
         blob = encrypt(node.client(), new_key(node.client()))
         await_archived(node)
         assert opens(restore(lose_site(cluster), cluster.place, "--skip-damaged"), blob)
@@ -181,9 +190,28 @@ def test_a_place_that_was_unmounted_gets_what_it_missed(tmp_path):
         assert all(opens(kms, blob) for blob in blobs)
 
 
-def test_the_scheduled_test_finds_damage(tmp_path):
+def test_a_missing_base_is_replaced_and_costs_no_segment(tmp_path):
+    with archiving(tmp_path) as cluster:
+        [node], [base] = cluster.nodes, cluster.place.glob("archive-*/bases/*")
+        new_key(node.client())
+        node.stop()
+        with away(base):
+            kms = node.start().client()
+            until(node, lambda place: new_key(kms) and place["Since"])
+        node.done("backup", "verify", cluster.place)
+        assert "all bases are missing" in node.output()
+
+
+@pytest.mark.parametrize("seal", ["file", "passphrase"])
+def test_the_scheduled_test_finds_damage(tmp_path, seal):
     with archiving(tmp_path, every="3s") as cluster:
         [node] = cluster.nodes
+        if seal == "passphrase":
+            [file] = seals(node)
+            add(node, "--passphrase", secret=PASSPHRASE)
+            node.done("seal", "remove", file)
+            node.own = NO_FILE
+            unseal(start_sealed(node.configure()), PASSPHRASE)
         until(node, lambda place: place["RestoredAgeSeconds"] is not None)
         last = segments(cluster.place)[-1]
         last.write_bytes(last.read_bytes()[:-1])

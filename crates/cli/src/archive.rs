@@ -54,10 +54,9 @@ pub async fn read(
     for finding in &replayed.findings {
         eprint_line(&format!("damage: {}", escape_controls(&finding.to_string())));
     }
-    let end = replayed
-        .end
-        .take()
-        .context("the archive has no base that can be read; name a backup file")?;
+    let end = replayed.end.take().context(
+        "the archive has no base that can be read; `backup restore --base` takes a backup as one",
+    )?;
     let unused = archive.segments_without_base();
     if unused > 0 {
         eprint_line(&format!(

@@ -7,7 +7,8 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_audit::ArchivedRecords;
 use keystead_config::Config;
-use keystead_lifecycle::archive::{ArchiveReader, ReadOptions, Restored, find_archives};
+use keystead_crypto::keyring::Keyring;
+use keystead_lifecycle::archive::{ArchiveReader, ReadOptions, Replayed, Restored, find_archives};
 use keystead_lifecycle::backup_search::{Restorable, find_restorable};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::RecoverySource;
@@ -39,6 +40,9 @@ pub struct RestoreArguments {
     /// Go on without the files of the archive that are missing, altered or foreign.
     #[arg(long)]
     skip_damaged: bool,
+    /// Backup file to which the archive is applied if its own base is lost.
+    #[arg(long, value_name = "FILE")]
+    base: Option<PathBuf>,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -60,7 +64,7 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     print_recovery_notice(
         &config,
         &source,
-        if records.is_some() { "the restore" } else { "the backup" },
+        if records.is_empty() { "the backup" } else { "the restore" },
     );
     eprint_line(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
@@ -69,28 +73,28 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     // The later records are still in the state, and the node writes them when it starts.
     let released = source.view().audit().released_through();
     recover_into_data_dir(&config, source, "RestoreBackup").await?;
-    match records.filter(|records| records.failure().is_none()) {
-        Some(records) => restore_records(&config, records, released).await.context(
-            "the state is restored and the node can start, but its audit trail lacks archived \
-             records. To get them, remove the cause, empty the data directory and restore again",
-        ),
-        None => Ok(()),
-    }
+    restore_records(&config, records, released).await.context(
+        "the state is restored and the node can start, but its audit trail lacks archived records. \
+         To get them, remove the cause, empty the data directory and restore again",
+    )
 }
 
 async fn read_source(
     arguments: &RestoreArguments,
     config: &Config,
-) -> Result<(RecoverySource, Option<ArchivedRecords>)> {
+) -> Result<(RecoverySource, Vec<ArchivedRecords>)> {
     let place = archive::parse_place(config, &arguments.file)?;
-    let found = match arguments.until {
-        Some(_) => Restorable::Archive(
-            archive::find(config, &arguments.file).await.context("--until needs an archive")?,
-        ),
-        None => find_restorable(&place, &config.region)
-            .await
-            .with_context(|| format!("read {place}"))?,
-    };
+    if arguments.until.is_some() || arguments.base.is_some() {
+        let found = archive::find(config, &arguments.file).await;
+        let mut archive = found.context("--until and --base need an archive")?;
+        if let Some(path) = &arguments.base {
+            let added = fs::read(path).and_then(|backup| archive.add_base(backup));
+            added.with_context(|| format!("read {}", path.display()))?;
+        }
+        return read_archive(arguments, config, &archive).await;
+    }
+    let found =
+        find_restorable(&place, &config.region).await.with_context(|| format!("read {place}"))?;
     let (location, backup, older_archive) = match found {
         Restorable::Archive(archive) => return read_archive(arguments, config, &archive).await,
         Restorable::Backup { location, backup, older_archive } => (location, backup, older_archive),
@@ -110,7 +114,7 @@ async fn read_source(
     let (about, secrets) = (backup.info(), &arguments.root_key_args.secrets);
     ensure_region(config, &about.region)?;
     let seal = secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
-    Ok((RecoverySource::from_backup(backup, &[seal])?, None))
+    Ok((RecoverySource::from_backup(backup, &[seal])?, Vec::new()))
 }
 
 fn ensure_region(config: &Config, found: &Region) -> Result<()> {
@@ -138,41 +142,80 @@ async fn read_archive(
     arguments: &RestoreArguments,
     config: &Config,
     archive: &ArchiveReader,
-) -> Result<(RecoverySource, Option<ArchivedRecords>)> {
+) -> Result<(RecoverySource, Vec<ArchivedRecords>)> {
     ensure_region(config, &archive.folder.id.region)?;
     let options = ReadOptions { until: arguments.until, records_in: Some(&config.data_dir) };
     let opened =
         archive::read(archive, (config, &arguments.root_key_args.secrets), options).await?;
-    let OpenedArchive { end, restored: Restored { replayed, records }, keyring, .. } = opened;
+    let OpenedArchive { end, restored: Restored { replayed, records }, keyring, seal } = opened;
     let (view, findings) = replayed.stop.unwrap_or_else(|| (end.clone(), replayed.findings.len()));
     if let Some(until) = arguments.until {
         ensure!(view.clock() <= until, "the archive begins after {until}; nothing was changed");
         print_left_out(&view, &end)?;
+        for key in view.deletions_cancelled_in(&end) {
+            eprint_line(&format!(
+                "warning: key {key} is pending deletion again: the cancellation is left out."
+            ));
+        }
         if !replayed.findings.is_empty() {
             eprint_line("warning: these lists lack what was in the damaged files.");
         }
     }
-    if !arguments.skip_damaged {
+    if findings > 0 {
         ensure!(
-            findings == 0,
+            arguments.skip_damaged,
             "the archive is damaged; nothing was changed. Bring these files from another copy or an \
              earlier version, or restore from another place. Otherwise --skip-damaged goes on without \
              them, and --until stops before them"
         );
-        if let Some(error) = records.as_ref().and_then(ArchivedRecords::failure) {
-            bail!(
-                "cannot keep the archive's audit records in {}: {error}; nothing was changed. \
-                 --skip-damaged goes on without them",
-                config.data_dir.display()
-            );
-        }
-    } else if let Some(error) = records.as_ref().and_then(ArchivedRecords::failure) {
-        eprint_line(&format!("warning: the archive's audit records are left out: {error}."));
-    }
-    if findings > 0 {
         eprint_line("warning: keys and revocations that only the damaged files had are lost.");
     }
-    Ok((RecoverySource::from_archive(view, replayed.term, &keyring)?, records))
+    let roots = view.wrapped_root_keys();
+    if seal.kind().is_manual() && !roots.iter().any(|root| seal.matches(root)) {
+        eprint_line(&format!(
+            "warning: the seal that you gave is newer than this state, and will not unseal the node. \
+             You need an automatic seal in the configuration, or one of that time: {}.",
+            Vec::from_iter(roots.iter().map(|root| &*root.seal_id)).join(", ")
+        ));
+    }
+    let mut all_records = earlier_records(archive, &keyring, &config.data_dir).await;
+    all_records.extend(records);
+    if let Some(error) = all_records.iter().find_map(ArchivedRecords::failure) {
+        let cause = format!(
+            "cannot keep the archive's audit records in {}: {error}",
+            config.data_dir.display()
+        );
+        ensure!(
+            arguments.skip_damaged,
+            "{cause}; nothing was changed. --skip-damaged goes on without them"
+        );
+        eprint_line(&format!("warning: {cause}."));
+    }
+    Ok((RecoverySource::from_archive(view, replayed.term, &keyring)?, all_records))
+}
+
+/// Reads the audit records of earlier incarnations. The state does not depend on their archives.
+async fn earlier_records(
+    archive: &ArchiveReader,
+    keyring: &Keyring,
+    dir: &Path,
+) -> Vec<ArchivedRecords> {
+    let mut records = Vec::new();
+    for earlier in &archive.earlier {
+        let location = escape_controls(&earlier.folder.location);
+        eprint_line(&format!("Reading the audit records of {location}."));
+        let read =
+            earlier.restore(keyring, ReadOptions { until: None, records_in: Some(dir) }).await;
+        let is_whole =
+            |it: &Replayed| it.end.is_some() && it.findings.is_empty() && it.gaps.is_empty();
+        if !read.as_ref().is_ok_and(|read| is_whole(&read.replayed)) {
+            eprint_line(
+                "warning: some are missing; `keystead backup verify` with that folder says why.",
+            );
+        }
+        records.extend(read.ok().and_then(|read| read.records));
+    }
+    records
 }
 
 fn print_left_out(restored: &View, end: &View) -> Result<()> {
@@ -200,8 +243,17 @@ fn print_left_out(restored: &View, end: &View) -> Result<()> {
     )
 }
 
-async fn restore_records(config: &Config, records: ArchivedRecords, through: u64) -> Result<()> {
+async fn restore_records(
+    config: &Config,
+    records: Vec<ArchivedRecords>,
+    through: u64,
+) -> Result<()> {
+    if records.is_empty() {
+        return Ok(());
+    }
     let trail = open_audit(config)?;
-    records.add_to(&trail, through)?;
+    for records in records.into_iter().filter(|records| records.failure().is_none()) {
+        records.add_to(&trail, through)?;
+    }
     Ok(trail.close().await?)
 }

@@ -21,7 +21,7 @@ use keystead_lifecycle::salvage::Salvage;
 use keystead_server::admin::AdminSocket;
 use keystead_state::salvage::Loss;
 use keystead_state::{Revocation, SALVAGE_VERSION};
-use keystead_types::{ClusterId, KeyArn, KeyId, UnixMillis};
+use keystead_types::{ClusterId, KeyArn, KeyId};
 use serde_json::{Value, json};
 
 use crate::archive;
@@ -60,8 +60,7 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let losses = ours.losses(theirs);
     let chosen = choose(&arguments, &losses)?;
     print_comparison(&arguments, &losses, &ours.revocations_in(theirs))?;
-    let wanted = |key: &KeyId| theirs.key(key).is_some_and(|key| key.deletion_at.is_none());
-    for key in ours.deletion_dates_reached(UnixMillis(u64::MAX)).filter(wanted) {
+    for key in ours.deletions_cancelled_in(theirs) {
         eprint_line(&format!(
             "warning: key {key} is pending deletion here, but not in the source."
         ));

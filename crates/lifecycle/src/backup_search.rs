@@ -165,7 +165,10 @@ fn newest(paths: Vec<String>, region: &Region) -> io::Result<String> {
         )));
     }
     let none = || {
-        io::Error::new(io::ErrorKind::NotFound, format!("it has no scheduled backup of {region}"))
+        io::Error::new(
+            io::ErrorKind::NotFound,
+            format!("it has no scheduled backup of {region}, and no archive"),
+        )
     };
     newest.map(|(_, path)| path.to_owned()).ok_or_else(none)
 }

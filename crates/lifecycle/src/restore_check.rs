@@ -18,7 +18,7 @@ use keystead_state::{Key, Material, View};
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use prost::Message;
 
-use crate::archive::{ArchiveReader, DAMAGED, ReadOptions};
+use crate::archive::ArchiveReader;
 use crate::backup::proto::{Sample, Samples};
 use crate::backup::{Backup, BackupError};
 use crate::boot::{DataLocation, NodeSetup};
@@ -41,8 +41,6 @@ pub enum TestRestoreError {
     Io(#[from] io::Error),
     #[error("the restored key {0} differs from the original")]
     KeyMismatch(KeyId),
-    #[error("{DAMAGED}: {0}")]
-    DamagedArchive(String),
 }
 
 /// Encodes a sample of one key of each key spec, from the key's newest material. A sample is a
@@ -97,26 +95,17 @@ pub fn restore_and_verify<'a>(
 /// Like [`restore_and_verify`], for an archive from its last base but one. The digests in its segments
 /// show that the keys are the original ones.
 pub fn restore_archive_and_verify<'a>(
-    mut archive: ArchiveReader,
+    archive: ArchiveReader,
     scratch: &'a Path,
     seals: &'a AutomaticSeals,
 ) -> BoxFuture<'a, Result<usize, TestRestoreError>> {
     Box::pin(async move {
-        archive.keep_last_bases(2);
         let roots = archive.wrapped_root_keys().await?.concat();
         let seals = seals.open_available(&roots)?;
         let root = seal::unseal(&seals, &roots, archive.folder.id.cluster)?;
         let keyring = Keyring::new(&root).map_err(RecoveryError::from)?;
-        let replayed = archive.restore(&keyring, ReadOptions::default()).await?.replayed;
-        if let Some(finding) = replayed.findings.first() {
-            return Err(TestRestoreError::DamagedArchive(finding.to_string()));
-        }
-        let no_base = || TestRestoreError::DamagedArchive("it has no base".to_owned());
-        let source = RecoverySource::from_archive(
-            replayed.end.ok_or_else(no_base)?,
-            replayed.term,
-            &keyring,
-        )?;
+        let (view, term) = archive.restore_recent(&keyring).await?;
+        let source = RecoverySource::from_archive(view, term, &keyring)?;
         start_and_verify(source, None, scratch, &seals).await
     })
 }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use keystead_types::{KeyState, UnixMillis};
+use keystead_types::{KeyId, KeyState, UnixMillis};
 
 use crate::limits::DELETION_RECORD_RETENTION_MS;
 use crate::model::{Key, Material};
@@ -122,6 +122,12 @@ impl View {
             })
         };
         other.all_keys(None).filter_map(loss).collect()
+    }
+
+    /// Returns the keys that are pending deletion here, and that `other` keeps.
+    pub fn deletions_cancelled_in(&self, other: &Self) -> Vec<KeyId> {
+        let is_kept = |id: &KeyId| other.key(id).is_some_and(|key| !is_doomed(key));
+        self.all_keys(None).filter(|key| is_doomed(key)).map(|key| key.id).filter(is_kept).collect()
     }
 
     /// Returns the command that adds a key of `other`, whose material must be wrapped for this state.

@@ -81,7 +81,7 @@ impl Place for Directory {
     }
 }
 
-/// Returns the names in a folder, in order. Those of folders end with `/`. Links are left out.
+/// Returns the names in a folder, in order. Those of folders end with `/`.
 fn names_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(root.join(folder)) {
         Err(error) if error.kind() == ErrorKind::NotFound && root.is_dir() => return Ok(Vec::new()),
@@ -90,7 +90,11 @@ fn names_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in entries {
         let entry = entry?;
-        match (entry.file_type(), entry.file_name().into_string()) {
+        let follow = |kind: fs::FileType| match kind.is_symlink() {
+            true => entry.path().metadata().map(|target| target.file_type()),
+            false => Ok(kind),
+        };
+        match (entry.file_type().and_then(follow), entry.file_name().into_string()) {
             (Ok(kind), Ok(name)) if kind.is_dir() => names.push(name + "/"),
             (Ok(kind), Ok(name)) if kind.is_file() => names.push(name),
             _ => {}

@@ -15,9 +15,9 @@ use keystead_state::proto::ChangeRecord;
 use keystead_types::UnixMillis;
 
 use super::folder::ArchiveFolder;
-use super::names::BaseName;
+use super::names::{BaseName, DRAFT_SUFFIX};
 use super::replay::{File, OTHER_HISTORY, Replay, Replayed};
-use super::segment::{MAX_SEGMENT_BYTES, Segment, wrapped_root_keys};
+use super::segment::{HEAD_BYTES, MAX_SEGMENT_BYTES, Segment, wrapped_root_keys};
 use crate::backup::Backup;
 use crate::backup::proto::SegmentHeader;
 
@@ -29,7 +29,10 @@ const LAST_SEGMENTS: usize = 4;
 
 pub struct ArchiveReader {
     pub folder: ArchiveFolder,
+    /// The archives of the incarnations that this one continues, the oldest first.
+    pub earlier: Vec<Self>,
     files: BTreeSet<File>,
+    added_base: Option<(File, Vec<u8>)>,
     /// Files that look like those of an archive, under names that no node writes.
     misnamed: Vec<String>,
     /// Not verified; the newest first.
@@ -53,8 +56,9 @@ impl ArchiveReader {
         let (mut files, mut misnamed) = (BTreeSet::new(), Vec::new());
         for path in folder.list("", "", usize::MAX).await? {
             // macOS adds files whose names begin with a dot.
-            let looks_like_ours =
-                !path.contains("/.") && (path.ends_with(".segment") || path.ends_with(".backup"));
+            let looks_like_ours = !path.contains("/.")
+                && !path.ends_with(DRAFT_SUFFIX)
+                && (path.contains(".segment") || path.ends_with(".backup"));
             match File::parse(&path) {
                 Some(file) => _ = files.insert(file),
                 None => misnamed.extend(looks_like_ours.then_some(path)),
@@ -66,7 +70,22 @@ impl ArchiveReader {
             let head = folder.read_head(&name.to_string()).await?;
             last_headers.extend(Segment::parse(&head, &folder.id, *name).map(|it| it.header));
         }
-        Ok(Self { folder, files, misnamed, last_headers })
+        Ok(Self { folder, earlier: Vec::new(), files, added_base: None, misnamed, last_headers })
+    }
+
+    /// Takes a backup as a further base.
+    pub fn add_base(&mut self, backup: Vec<u8>) -> io::Result<()> {
+        let info = Backup::open(&backup[..]).map_err(io::Error::other)?.info().clone();
+        if (info.cluster, info.incarnation) != (self.folder.id.cluster, self.folder.id.incarnation)
+        {
+            return Err(io::Error::other(
+                "it is of another cluster or incarnation than the archive",
+            ));
+        }
+        let file = File::Base(BaseName { index: info.index, time: info.clock, id: 0 });
+        self.files.insert(file);
+        self.added_base = Some((file, backup));
+        Ok(())
     }
 
     pub fn bases(&self) -> Vec<BaseName> {
@@ -97,18 +116,24 @@ impl ArchiveReader {
         of_segments.chain(self.bases().iter().map(|base| (base.index, base.time))).max()
     }
 
-    /// Leaves out everything before the last `count` bases.
-    pub fn keep_last_bases(&mut self, count: usize) {
-        let oldest = self.bases().iter().rev().take(count).next_back().map_or(0, |base| base.index);
+    /// Reads the archive from its last base but one, for a test. Returns the state and its term.
+    pub async fn restore_recent(mut self, keyring: &Keyring) -> io::Result<(View, u64)> {
+        let oldest = self.bases().iter().rev().take(2).next_back().map_or(0, |base| base.index);
         self.files.retain(|file| file.base().is_none_or(|base| base.index >= oldest));
         self.misnamed.clear();
+        let replayed = self.restore(keyring, ReadOptions::default()).await?.replayed;
+        match (replayed.findings.first(), replayed.end) {
+            (Some(finding), _) => Err(io::Error::other(format!("{DAMAGED}: {finding}"))),
+            (None, None) => Err(io::Error::other(format!("{DAMAGED}: it has no base"))),
+            (None, Some(view)) => Ok((view, replayed.term)),
+        }
     }
 
     /// Returns the sets of seals that the cluster has had, the newest first. That opens everything.
     pub async fn wrapped_root_keys(&self) -> io::Result<Vec<Vec<WrappedRootKey>>> {
         let mut found = Vec::from_iter(self.last_headers.iter().map(wrapped_root_keys));
         for base in self.bases().iter().rev() {
-            let head = self.folder.read_head(&base.to_string()).await?;
+            let (_, head) = self.read(File::Base(*base), Some(HEAD_BYTES)).await?;
             found.extend(Backup::open(&head[..]).map(|base| base.info().wrapped_root_keys.clone()));
         }
         found.sort_by_key(|roots| Reverse(newest_epoch(roots)));
@@ -153,8 +178,9 @@ impl ArchiveReader {
         // while it is loaded.
         let groups = files.chunk_by(|one, next| one.base().or(next.base()).is_none());
         for group in Vec::from_iter(groups.map(<[File]>::to_vec)) {
-            let mut reads =
-                stream::iter(group).map(|file| self.read(file)).buffered(CONCURRENT_READS);
+            let mut reads = stream::iter(group)
+                .map(|file| self.read(file, file.base().is_none().then_some(MAX_SEGMENT_BYTES)))
+                .buffered(CONCURRENT_READS);
             while let Some((file, bytes)) = reads.next().await.transpose()? {
                 if of_other_history.contains(&file) {
                     replay.report(file, OTHER_HISTORY);
@@ -167,8 +193,10 @@ impl ArchiveReader {
         Ok((Restored { replayed, records }, shorter))
     }
 
-    async fn read(&self, file: File) -> io::Result<(File, Vec<u8>)> {
-        let limit = file.base().is_none().then_some(MAX_SEGMENT_BYTES);
+    async fn read(&self, file: File, limit: Option<u64>) -> io::Result<(File, Vec<u8>)> {
+        if let Some(added) = self.added_base.as_ref().filter(|(added, _)| *added == file) {
+            return Ok(added.clone());
+        }
         Ok((file, self.folder.read(&file.to_string(), limit).await?))
     }
 }

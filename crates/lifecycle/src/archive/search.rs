@@ -37,18 +37,29 @@ pub async fn find_archives(
     if let Some(id) = Path::file_name(&path).and_then(|name| ArchiveId::parse(name.to_str()?)) {
         return Ok(vec![folder(String::new(), id)]);
     }
-    let mut found = Vec::new();
-    for name in place.folders("").await? {
+    let (names, mut found) = (place.folders("").await?, Vec::new());
+    let is_archive = |names: &[String]| {
+        ["bases", "segments"].iter().all(|it| names.iter().any(|name| name == it))
+    };
+    let mut renamed = is_archive(&names).then(|| location.to_owned());
+    for name in names {
         if let Some(id) = ArchiveId::parse(&name) {
             found.push(folder(format!("{id}/"), id));
         } else if looks_below && name != "lost+found" {
             let below = place.folders(&format!("{name}/")).await?;
+            renamed = renamed.or_else(|| is_archive(&below).then(|| name.clone()));
             let ids = below.iter().filter_map(|name| ArchiveId::parse(name));
             found.extend(ids.map(|id| folder(format!("{name}/{id}/"), id)));
         }
     }
     found.retain(|folder| folder.id.region == *region);
-    Ok(found)
+    match renamed.filter(|_| found.is_empty()) {
+        Some(name) => Err(io::Error::other(format!(
+            "{name} looks like an archive. Give it back its name, archive-{region}-CLUSTER-INCARNATION, \
+             which is in clear at the start of each segment"
+        ))),
+        None => Ok(found),
+    }
 }
 
 /// Chooses the archive that continues all others. The newest one is not enough: it may be that of a
@@ -69,7 +80,12 @@ pub async fn choose_archive(folders: Vec<ArchiveFolder>) -> io::Result<Option<Ar
                     .is_some_and(|((index, time), base)| index < base.index && time <= base.time))
     };
     if archives.iter().all(is_continued) {
-        return Ok(archives.pop());
+        // Of the copies of one archive, keep the one that reaches furthest.
+        archives.reverse();
+        archives.dedup_by_key(|archive| archive.folder.id.incarnation);
+        let mut last = archives.remove(0);
+        last.earlier = archives.into_iter().rev().collect();
+        return Ok(Some(last));
     }
     let describe = |archive: &ArchiveReader| {
         let (index, time) = archive.claimed_end().unwrap_or_default();

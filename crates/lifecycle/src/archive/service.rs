@@ -1,16 +1,20 @@
 //! The background work of a served Region for its archive.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use keystead_crypto::seal::SealKind;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::SetStrictArchive;
 use keystead_state::proto::command::Operation;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
+use super::folder::ArchiveFolder;
 use super::names::ArchiveId;
-use super::reader::DAMAGED;
+use super::reader::{ArchiveReader, DAMAGED};
 use super::settings::{Archive, ArchivePlace};
 use super::status::Work;
 use super::writer::write_forever;
@@ -40,11 +44,12 @@ async fn test_forever(server: &RegionServer, place: &Arc<ArchivePlace>, schedule
             pause = POLL_INTERVAL;
             continue;
         };
-        let (location, of_test) = (place.folder(id).location, schedule.clone());
-        let testing = tokio::task::spawn_blocking(move || of_test.rehearse(location.as_ref()));
-        let result = testing.await.unwrap_or_else(|error| Err(error.into()));
+        let result = test(server, place.folder(id), schedule.clone()).await;
         match &result {
-            Ok(()) => (place.lock().restored_at, pause) = (Some(Instant::now()), schedule.interval),
+            Ok(()) => {
+                (place.lock().restored_at, pause) = (Some(Instant::now()), schedule.interval);
+                place.report(Work::Verification, Ok(()));
+            }
             Err(error) => {
                 place.lock().needs_base |= error.to_string().contains(DAMAGED);
                 pause = TEST_RETRY_DELAY;
@@ -52,6 +57,22 @@ async fn test_forever(server: &RegionServer, place: &Arc<ArchivePlace>, schedule
         }
         place.report(Work::TestRestore, result);
     }
+}
+
+/// Another process cannot open a manual seal. If there is no other, the node reads the archive itself.
+async fn test(server: &RegionServer, folder: ArchiveFolder, schedule: Schedule) -> io::Result<()> {
+    let is_manual = |id: &str| SealKind::from_seal_id(id).is_some_and(SealKind::is_manual);
+    let view = server.view();
+    let are_manual = view.wrapped_root_keys().iter().all(|root| is_manual(&root.seal_id));
+    let keyring = are_manual.then(|| server.keyring().copy_up_to_root_epoch(u32::MAX));
+    drop(view);
+    let testing = tokio::task::spawn_blocking(move || match keyring {
+        Some(keyring) => Handle::current().block_on(async {
+            ArchiveReader::open(folder).await?.restore_recent(&keyring).await.map(drop)
+        }),
+        None => schedule.rehearse(folder.location.as_ref()),
+    });
+    testing.await?
 }
 
 /// Keeps the members' strict settings in the state, for ever. A node without an archive runs this too,
