@@ -132,9 +132,12 @@ async fn remove_old(archiver: &Archiver<'_>, own_base: BaseName) -> io::Result<b
         return Ok(true);
     }
     let Some(oldest) = oldest_to_keep(&bases, own_base, place.retention) else { return Ok(true) };
-    // Bases go first: segments before the oldest base are no damage.
-    remove_all(folder, paths, |path| BaseName::parse(path).is_some_and(|base| base.index < oldest))
-        .await?;
+    // Bases go first, and in order: what is missing before the oldest base is no damage.
+    for path in &paths {
+        if BaseName::parse(finished(path)).is_some_and(|base| base.index < oldest) {
+            folder.remove(path).await?;
+        }
+    }
     // The last segment stays, as the end that writers look for.
     let end = place.lock().through_index();
     let is_old = |path: &str| {

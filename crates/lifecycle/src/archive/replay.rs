@@ -188,7 +188,10 @@ impl<'a> Replay<'a> {
         let mut bases = self.listed.iter().map_while(File::base).peekable();
         let oldest = bases.peek().map_or(0, |base| base.index);
         let retained = previous.filter(|previous| !previous.is_before_base(oldest));
-        for needed in retained.map(File::Segment).into_iter().chain(File::parse(&header.base)) {
+        // Two members may have written the same state.
+        let base = BaseName::parse(&header.base)
+            .filter(|own| bases.clone().all(|it| it.index != own.index));
+        for needed in retained.map(File::Segment).into_iter().chain(base.map(File::Base)) {
             if !self.listed.contains(&needed) {
                 self.report(needed, "is missing");
             }
