@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import http.client
 import json
+import os
 import shutil
 import ssl
 import statistics
@@ -99,11 +100,14 @@ def restores(folder, changes):
         for place in [folder / "tenth", cluster.place] * 3:
             archive_sites.lose_site(cluster)
             command = binary(), "backup", "restore", place, "--yes", "--config", node.configuration
+            # The disk must not still be busy with the round before.
+            os.sync()
             began = time.monotonic()
             subprocess.run(command, env=clean_environment(), stdout=sys.stderr, check=True)
             seconds.append(time.monotonic() - began)
         described = node.start().client().describe_key(KeyId=caller.keys[0])
         assert described["KeyMetadata"]["Description"] == "changed"
+    print("restores", [round(each, 1) for each in seconds], file=sys.stderr)
     short, long = statistics.median(seconds[::2]), statistics.median(seconds[1::2])
     times = f"{changes // 10:,} changes in {short:.1f} s, {changes:,} in {long:.1f} s"
     print(f"{times}: {long / short:.1f} times as long")
