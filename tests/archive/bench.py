@@ -83,8 +83,13 @@ def rates(store, folder, rounds):
             _, rate, ratio = in_turn(callers, call, calls, rounds)
             print(f"{rate:.0f}/s, {ratio:.2f} of the rate without it")
             ratios.append(ratio)
-        before, after, _ = in_turn([Caller(plain, 1), Caller(strict, 1)], ("CreateKey", {}), 100, 5)
+        before, after, _ = in_turn([Caller(plain, 1), Caller(strict, 1)], ("CreateKey", {}), 250, 5)
         print(f"{1000 / after:.1f} ms, {1000 / after - 1000 / before:.1f} ms more")
+        # The figures count only if the archive has kept up.
+        verify = "backup", "verify", strict.place, "--output", "json"
+        found = json.loads(strict.nodes[0].done(*verify))
+        print(found, file=sys.stderr)
+        assert (found["Gaps"], found["Keys"]) == ([], CONNECTIONS + 1 + 250 * 5)
     return min(ratios) >= MIN_RATE
 
 
