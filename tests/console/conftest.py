@@ -16,6 +16,7 @@ EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     backup = {"folder": str(tmp_path_factory.mktemp("backups")), "every": "1h"}
+    backup |= {"copy_to": [str(tmp_path_factory.mktemp("place"))], "archive": True}
     with running({"backup": backup}) as cluster:
         yield cluster
 

@@ -40,6 +40,7 @@ def test_the_cluster_and_the_verification(open_console, cluster, admin, node):
         "Errors per second",
     ):
         assert words in tab.text
+    await_text(tab, "cluster", "Lost with the site now: no change")
     tab.check()
     tab.follow("Audit")
     assert "has not verified them yet" in tab.text
