@@ -245,6 +245,15 @@ groups:
             `keystead audit verify` names them. A replaced or restored audit volume explains it, and so does a change
             of audit.directory. Otherwise treat it as tampering, and keep a copy of the directory.
 
+      - alert: KeysteadAuditDamaged
+        expr: keystead_audit_damaged == 1
+        labels: {severity: warning}
+        annotations:
+          summary: Audit files of {{ $labels.instance }} are not as the node wrote them.
+          runbook: >-
+            `keystead audit verify` and the node's log name them. Unless the disk is faulty, treat it as tampering. The
+            node keeps the files and goes on serving.
+
       - alert: KeysteadAuditChangesWait
         expr: keystead_audit_waiting_changes > 10000
         for: 10m
@@ -253,7 +262,7 @@ groups:
           summary: "{{ $labels.instance }} holds {{ $value }} records of changes that a member has not stored."
           runbook: >-
             A member is down or cannot write its audit trail. Repair it, or remove it with `keystead cluster remove`.
-            Beyond 32 MiB of records the cluster stops waiting, and the trail of that member lacks these changes.
+            Beyond 32 MiB of records the cluster stops waiting, and that member must copy these changes later.
 
       - alert: KeysteadAuditDeliveryFails
         expr: keystead_audit_delivery_failing == 1

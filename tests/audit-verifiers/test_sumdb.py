@@ -6,11 +6,12 @@ import os
 import re
 import shutil
 import subprocess
+import tarfile
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from node import binary, eventually, serving
+from node import ROOT, binary, eventually, serving
 
 VERIFIER = os.environ.get("AUDIT_VERIFIER")
 pytestmark = pytest.mark.skipif(not VERIFIER, reason="Go is not installed")
@@ -216,3 +217,42 @@ def test_a_proof_with_another_signed_checkpoint_is_refused(trail, tmp_path):
     _, other = trail.proofs["open read"].split("\n\n", 1)
     assert own != other
     assert_refused(trail.check_proof(f"{head}\n\n{other}", tmp_path))
+
+
+def test_the_trail_and_the_proofs_of_the_first_signing_release(tmp_path):
+    with tarfile.open(ROOT / "tests/data/afd3e0a.tar.gz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    [kept] = tmp_path.rglob("auditor")
+    old = Trail(kept / "verifier.key", kept / "checkpoints", kept.parent / "audit.json.d", {}, {})
+    assert sizes(printed(old.check_trees(old.directory))) == sizes(old.checkpoints.read_text())
+    first, second = (old.check_proof(file.read_text(), tmp_path) for file in kept.glob("*.proof"))
+    assert all(json.loads(printed(done))["eventID"] for done in first + second)
+
+
+def test_proofs_outlast_a_new_root_key_and_a_crash(tmp_path):
+    trail = Trail(tmp_path / "keys", tmp_path / "notes", tmp_path / "audit.json.d", {}, {})
+    with serving(tmp_path) as server:
+
+        def prove():
+            server.client().list_keys()
+            last = printed(server.run("audit", "export", "--operation", "ListKeys")).splitlines()[
+                -1
+            ]
+            return printed(server.run("audit", "prove", json.loads(last)["eventID"]))
+
+        before = prove()
+        trail.key.write_text(printed(server.run("audit", "key")))
+        printed(server.run("root", "rotate", "--yes"))
+        server.client().list_aliases()
+        server.process.kill()
+        server.process.wait()
+        server.start()
+        after = prove()
+        assert_refused(trail.check_proof(after, tmp_path))
+        trail.key.write_text(printed(server.run("audit", "key")))
+        printed(server.run("audit", "verify"))
+    for proof in before, after:
+        assert all("ListKeys" in printed(done) for done in trail.check_proof(proof, tmp_path))
+    trail.checkpoints.write_text(signed(trail.directory))
+    assert "\ntimes " in trail.checkpoints.read_text()
+    printed(trail.check_trees(trail.directory))

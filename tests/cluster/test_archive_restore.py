@@ -1,7 +1,6 @@
 """A restore brings back what was archived, and names what it cannot."""
 
 import datetime
-import json
 import shutil
 import time
 
@@ -18,6 +17,7 @@ from archive_sites import (
     restore,
     segments,
 )
+from audit_trail import exported_with_gaps
 from expect import refused
 from node import eventually
 from sealing import PASSPHRASE, add, seal_file, tell
@@ -51,7 +51,7 @@ def test_keys_revocations_and_their_records_survive_the_site(cluster, kms):
     with refused("UnrecognizedClientException"):
         node.client(credentials=(access["AccessKeyId"], access["SecretAccessKey"])).list_keys()
     new_key(kms)
-    names = [json.loads(line)["eventName"] for line in node.done("audit", "export").splitlines()]
+    names = [record["eventName"] for record in exported_with_gaps(node)]
     counts = [names.count(name) for name in ("CreateKey", "DeleteAccessKey", "DisableKey")]
     assert counts == [3, 1, 1]
 
@@ -60,7 +60,7 @@ def test_keys_revocations_and_their_records_survive_the_site(cluster, kms):
     await_archived(node)
     kms = restore(lose_site(cluster), cluster.place)
     assert opens(kms, blob) and opens(kms, later)
-    assert access["AccessKeyId"] in node.done("audit", "export", "--operation", "DeleteAccessKey")
+    assert access["AccessKeyId"] in str(exported_with_gaps(node, "--operation", "DeleteAccessKey"))
 
 
 def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):

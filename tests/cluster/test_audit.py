@@ -9,6 +9,7 @@ import shutil
 import audit_runs
 import pytest
 from audit_runs import change_of, exported, is_packed, segments
+from audit_trail import exported_with_gaps
 from botocore.exceptions import ClientError
 from cluster import running
 from expect import refused
@@ -137,6 +138,7 @@ def test_a_disk_that_fills_within_a_write_repeats_no_change_in_the_plain_file():
         effects = {("CreateKey", key["KeyId"]) for key in keys}
         cluster.stop()
         assert effects
+        assert records_in((audit_runs.disk_of(node) / "audit.json").read_text())
         assert audit_runs.check_plain_files([node], effects) == []
 
 
@@ -210,7 +212,8 @@ def test_the_record_of_a_change_outlives_the_node_that_took_it():
             assert change_of(record)
             made = record["responseElements"]["keyMetadata"]
             assert made["keyId"] == created["KeyMetadata"]["KeyId"]
-            assert lookup(node, made["keyId"]) == [[record]]
+            [[notice, found]] = lookup(node, made["keyId"])
+            assert (notice["eventName"], found) == ("AuditRecordsMissing", record)
 
 
 def test_a_removed_file_is_never_passed_over_in_silence():
@@ -301,11 +304,11 @@ def test_a_recovery_has_a_record():
         survivor.done("cluster", "recover", "--yes")
         for start in (survivor.start, survivor.restart):
             start()
-            [record] = export(survivor, "--operation", "RecoverCluster")
+            [record] = exported_with_gaps(survivor, "--operation", "RecoverCluster")
             assert record["eventSource"] == "admin.keystead"
             assert record["userIdentity"]["type"] == "Operator"
         assert len(export(survivor, "--id", request)) == 1
-        survivor.done("audit", "verify")
+        survivor.done("audit", "verify", "--node", survivor.name)
 
 
 def test_a_backup_and_its_restoration_have_records(cluster):
@@ -317,11 +320,12 @@ def test_a_backup_and_its_restoration_have_records(cluster):
     assert done.returncode == 0, done.stderr
     other.start()
     try:
-        [record] = export(other, "--operation", "RestoreBackup")
+        [record] = exported_with_gaps(other, "--operation", "RestoreBackup")
         assert record["eventSource"] == "admin.keystead"
         assert record["userIdentity"]["type"] == "Operator"
         done = other.run("audit", "verify")
-        assert done.returncode == 0, done.stdout + done.stderr
+        assert done.returncode == 1 and "the cluster was restored" in done.stderr
+        assert "as they were written" in done.stdout
     finally:
         assert other.stop() == 0, other.output()
 

@@ -85,7 +85,7 @@ def test_the_records_of_init_and_restore_name_the_unapproved_seal():
         unseal(start_sealed(node), PASSPHRASE)
 
         def operations():
-            found = json.loads(node.done("report", "--fips", "--json"))["Fips"]["Callers"]
+            found = json.loads(node.run("report", "--fips", "--json").stdout)["Fips"]["Callers"]
             return {caller["Operation"] for caller in found if caller["Algorithm"] == "Argon2id"}
 
         eventually(lambda: {"InitCluster", "RestoreBackup"} <= operations(), 10, operations)

@@ -14,6 +14,8 @@ from node import ACCOUNT, EXPORT, binary, clean_environment
 from peers import HOUR, TIMEOUT_SECONDS, context, is_served, said
 
 SERVICE = "keystead.admin.v1.Admin"
+# `report` also asks what the trail lacks.
+COVERAGE_QUESTIONS = {"KeysteadSearchEvents", "AuditStatus"}
 OTHER_SERVICES = [
     "keystead.kms.v1.KeyManagementService/ListKeys",
     "keystead.peer.v1.Peer/Vote",
@@ -214,7 +216,8 @@ class TestCalls:
             before = len(trail(node))
             done = command(cluster, node, certificate, *arguments)
             assert done.returncode == 0, done.stderr
-            [record] = trail(node)[before:]
+            records = trail(node)[before:]
+            [record] = [one for one in records if one["eventName"] not in COVERAGE_QUESTIONS]
             return done.stdout, record
 
         return run
@@ -277,7 +280,8 @@ class TestCalls:
         before = len(trail(node))
         done = command(cluster, node, operator, "cluster", "remove", "nobody")
         assert done.returncode == 1 and 'no member is named "nobody"' in done.stderr
-        started, record = trail(node)[before:]
+        handover, started, record = trail(node)[before:]
+        assert handover["eventName"] == "HandOverAuditTrail"
         assert "keysteadStarted" in started["additionalEventData"] and "errorCode" in record
         assert (record["eventName"], record["sourceIPAddress"]) == ("Remove", "127.0.0.1")
 

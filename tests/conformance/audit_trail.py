@@ -1,7 +1,10 @@
 """Reads audit trails as their users do: the plain file, `keystead audit` and LookupEvents."""
 
+import base64
 import contextlib
+import functools
 import json
+import os
 import subprocess
 
 import pytest
@@ -118,3 +121,17 @@ def used_by_release(folder, release):
         kms.encrypt(KeyId=key, Plaintext=b"secret")
     server.program = None
     return server, key
+
+
+def make_noise(kms, key, kilobytes):
+    """Adds records that take about this much room when they are packed. Returns the last reply."""
+    contexts = ({"a": base64.b64encode(os.urandom(6000)).decode()} for _ in range(kilobytes // 6))
+    generate = functools.partial(kms.generate_data_key, KeyId=key, NumberOfBytes=1)
+    return [generate(EncryptionContext=context) for context in contexts][-1]
+
+
+def exported_with_gaps(server, *filters):
+    """The records that an operator finds after a loss, which the command must name."""
+    done = server.run("audit", "export", *filters)
+    assert done.returncode == 1 and "lacks records" in done.stderr, done.stderr
+    return parse_lines(done.stdout)

@@ -13,6 +13,7 @@ from audit_trail import (
     add_account,
     development_node,
     exported,
+    exported_with_gaps,
     failed,
     in_file,
     lookup,
@@ -436,7 +437,7 @@ class TestOperators:
         ]:
             output(restored.run(*command, "--yes"))
             with started(restored):
-                eventually(lambda n=name: exported(restored, "--operation", n), 10, restored.output)
+                assert exported_with_gaps(restored, "--operation", name)
         for name in ("RestoreBackup", "RecoverCluster"):
             assert self.only(in_file(restored), name)["additionalEventData"]["keysteadChange"]
 

@@ -6,15 +6,16 @@ use keystead_audit::identity::{
     SessionAttributes, SessionContext, SessionIssuer, UserIdentity, WebIdFederationData,
 };
 use keystead_audit::{AsText, Event};
-use keystead_state::View;
+use keystead_region::region::RegionServer;
+use keystead_state::{TRAILS_VERSION, View};
 use keystead_types::{AccessKeyId, OidcProviderArn, Principal};
 
 use crate::caller::Caller;
 use crate::context::RequestContext;
 use crate::credentials::Credentials;
-use crate::sessions::Session;
+use crate::sessions::{self, Session};
 
-pub fn set_caller(event: &mut Event, caller: &Caller) {
+pub fn set_caller(event: &mut Event, caller: &Caller, view: &View) {
     let Caller { principal, access_key_id, session } = caller;
     let invoked_by = principal.service().or(caller.via_service().map(|via| &via.service));
     event.user_identity = UserIdentity {
@@ -28,20 +29,45 @@ pub fn set_caller(event: &mut Event, caller: &Caller) {
         ..UserIdentity::of_type(principal.audit_identity_type())
     };
     event.recipient_account_id = Some(AsText(principal.account()));
+    session.iter().for_each(|session| set_source_access_key(event, session, view));
     if let Some(uri) = session.as_ref().and_then(Session::certificate_uri) {
         event.additional_data_mut().keystead_certificate_uri = Some(uri.to_owned());
     }
 }
 
-/// Notes the access key that a rejected request names. If the key exists, its account gets the event.
-pub fn set_claimed_key(event: &mut Event, request: &RequestContext, view: &View) {
-    let claimed: Option<AccessKeyId> = match &request.credentials {
-        Credentials::Signature(signed) => keystead_sigv4::parse(&signed.as_request())
-            .ok()
-            .and_then(|authorization| authorization.access_key_id.parse().ok()),
-        Credentials::AccessKey { id, .. } => id.parse().ok(),
-        _ => None,
+/// An account does not learn the access keys of another. Release 0.3.0 would not index this field.
+fn set_source_access_key(event: &mut Event, session: &Session, view: &View) {
+    let key = session.source_access_key.as_ref().and_then(|source| view.access_key(&source.id));
+    if let Some(key) = key.filter(|key| key.account == session.account)
+        && view.cluster_version() >= TRAILS_VERSION
+    {
+        event.additional_data_mut().keystead_source_access_key = Some(AsText(key.id.clone()));
+    }
+}
+
+/// Notes the access key or the session that a rejected request names. If the key exists, or this Region
+/// issued the session, its account gets the event.
+pub fn set_claimed_key(
+    event: &mut Event,
+    request: &RequestContext,
+    region: &RegionServer,
+    view: &View,
+) {
+    let open = |token: &str| Some(sessions::decrypt(region.keyring(), token).ok()??.0);
+    let (claimed, session): (Option<AccessKeyId>, _) = match &request.credentials {
+        Credentials::Signature(signed) => match keystead_sigv4::parse(&signed.as_request()) {
+            Ok(signer) => (signer.access_key_id.parse().ok(), signer.session_token.and_then(open)),
+            Err(_) => (None, None),
+        },
+        Credentials::AccessKey { id, .. } => (id.parse().ok(), None),
+        Credentials::SessionToken { token, .. } => (None, open(token)),
+        _ => (None, None),
     };
+    if let Some(session) = session {
+        event.recipient_account_id = Some(AsText(session.account));
+        event.user_identity.access_key_id = Some(AsText(session.access_key_id()));
+        return set_source_access_key(event, &session, view);
+    }
     let known = claimed.as_ref().and_then(|id| view.access_key(id));
     event.recipient_account_id = known.map(|key| AsText(key.account));
     // A client may have its secret in the place of the id. Real ids are short and in upper case.

@@ -147,6 +147,7 @@ pub async fn run<H: RequestHandler>(
     request: &RequestContext,
     mut event: Box<Event>,
 ) -> Reply<H::Response, H::Fault> {
+    audit.add_node(&mut event);
     // A node that cannot record must not change anything.
     let result = match audit.check_after_failure().await {
         Ok(()) => {
@@ -170,9 +171,10 @@ pub async fn run<H: RequestHandler>(
 pub async fn reject<F: ServiceError>(
     audit: &AuditTrail,
     request: &RequestContext,
-    event: Box<Event>,
+    mut event: Box<Event>,
     error: F,
 ) -> F {
+    audit.add_node(&mut event);
     audit_and_finish(audit, request, event, Some(&error)).await.err().unwrap_or(error)
 }
 
@@ -217,9 +219,10 @@ async fn run_attempt<H: RequestHandler>(
     drop(step);
     event.set_log_index(view.applied_index());
     let caller = handler.authenticate(&view);
-    let caller = caller.inspect_err(|_| audit_identity::set_claimed_key(event, request, &view))?;
+    let caller =
+        caller.inspect_err(|_| audit_identity::set_claimed_key(event, request, region, &view))?;
     if let Some(caller) = &caller {
-        audit_identity::set_caller(event, caller);
+        audit_identity::set_caller(event, caller, &view);
         record_identity_use(caller, region, request, event.service_name());
         request.connection.set_account(caller.principal.account());
         if is_first && matches!(request.credentials, Credentials::SessionToken { proof: None, .. })

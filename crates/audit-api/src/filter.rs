@@ -16,7 +16,13 @@ pub struct Filter {
     pub operations: Vec<String>,
     /// `Success`, `Error` or an error code.
     pub result: Option<String>,
+    /// Also finds the calls of the sessions that came from it.
     pub access_key_id: Option<String>,
+    /// Any of these counts like `access_key_id`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub access_key_ids: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_address: Option<String>,
     /// An event id or a request id.
     pub id: Option<String>,
     /// Only requests with a service that the FIPS module does not approve.
@@ -24,6 +30,11 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// Returns whether a node of release 0.3.0 would ignore a part of the filter.
+    pub fn needs_second_version(&self) -> bool {
+        !self.access_key_ids.is_empty() || self.source_address.is_some()
+    }
+
     /// If `key` is an alias, it also stands for `alias_targets`: the ids of the keys that it names.
     pub fn conditions(&self, alias_targets: Vec<String>) -> Vec<Vec<Term>> {
         let terms = |field, values: &[String]| {
@@ -32,12 +43,16 @@ impl Filter {
         let mut keys = Vec::from_iter(self.key.clone());
         keys.extend(alias_targets);
         let ids = [Field::EventId, Field::RequestId].map(|field| terms(field, self.id.as_slice()));
+        let access_keys = [self.access_key_id.as_slice(), &self.access_key_ids].concat();
         let services = Service::ALL.into_iter().filter(|_| self.fips_unapproved);
         let mut conditions = vec![
             services.map(|one| Term(Field::FipsUnapproved, one.name().to_owned())).collect(),
             terms(Field::Resource, &keys),
             ids.concat(),
-            terms(Field::AccessKeyId, self.access_key_id.as_slice()),
+            [Field::AccessKeyId, Field::SourceAccessKey]
+                .map(|field| terms(field, &access_keys))
+                .concat(),
+            terms(Field::SourceAddress, self.source_address.as_slice()),
             terms(Field::Principal, self.principal.as_slice()),
             terms(Field::EventName, &self.operations),
             terms(Field::Result, self.result.as_slice()),

@@ -4,9 +4,14 @@
 
 mod filter;
 mod messages;
+mod usage;
 
 pub use filter::Filter;
-pub use messages::{Followed, Request, SEARCH_OPERATION, Search, Searched, Status};
+pub use messages::{
+    Followed, HandOverStep, HandedOver, Request, SEARCH_OPERATION, SECOND_VERSION, Search,
+    Searched, Status, Wanted,
+};
+pub use usage::{Counted, Usage};
 
 /// What stands before the operation in the header `x-amz-target` of CloudTrail's API.
 pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";

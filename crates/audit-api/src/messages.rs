@@ -6,9 +6,13 @@ use keystead_audit_store::{Cursor, Page, Position, Progress};
 use serde::{Deserialize, Serialize};
 
 use crate::filter::Filter;
+use crate::usage::Counted;
 
 /// Keystead's own operation, for `keystead audit` and `keystead key usage`.
 pub const SEARCH_OPERATION: &str = "KeysteadSearchEvents";
+/// The version of a search since release 0.4.0. Earlier clients would take an expired gap for a loss,
+/// and earlier nodes ignore the fields that they do not know.
+pub const SECOND_VERSION: u32 = 2;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -21,8 +25,39 @@ pub enum Request {
     Status,
     /// Answered with a `Report`. `checkpoints` are signed notes that the operator has kept.
     Verify { member: String, progress: Progress, checkpoints: Vec<String> },
+    /// The same for a trail that the member has inherited.
+    VerifyInherited { member: String, trail: String, progress: Progress },
     /// Answered with the text of the proof.
     Prove(String),
+    /// Answered with [`HandedOver`]. `member` is a name or an id.
+    HandOver { member: String, step: HandOverStep },
+}
+
+/// The steps by which a member hands its trail to another, before it is removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HandOverStep {
+    /// Copies closed segments while the member serves.
+    Copy,
+    /// The member stops answering, reports its counts, and delivers to S3.
+    Close,
+    /// Copies the rest, which the heir then searches.
+    Finish,
+    /// The member serves again.
+    Cancel,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HandedOver {
+    pub heir: String,
+    /// The step must be repeated until this is 0.
+    pub bytes_left: u64,
+    pub failure: Option<String>,
+    /// What only the member has, unless the handover succeeds. `None` if S3 has all of it.
+    pub at_risk: Option<String>,
+    /// The name does not belong to exactly one member.
+    pub is_unknown: bool,
 }
 
 impl Request {
@@ -31,8 +66,9 @@ impl Request {
         match self {
             Self::Search(_) | Self::Follow { .. } => SEARCH_OPERATION,
             Self::Status => "AuditStatus",
-            Self::Verify { .. } => "VerifyAuditTrail",
+            Self::Verify { .. } | Self::VerifyInherited { .. } => "VerifyAuditTrail",
             Self::Prove(_) => "ProveAuditRecord",
+            Self::HandOver { .. } => "HandOverAuditTrail",
         }
     }
 }
@@ -46,13 +82,31 @@ pub struct Search {
     pub oldest_first: bool,
     pub after: Option<Cursor>,
     pub limit: usize,
+    pub wanted: Wanted,
+    pub version: u32,
+}
+
+/// A node that cannot give what is wanted returns records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Wanted {
+    #[default]
+    Records,
+    /// Only the gaps matter, so no log file is fetched from S3.
+    Gaps,
+    /// The counts of the filter's key.
+    Counts,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Searched {
     pub page: Page,
     /// A sentence for each member that did not answer.
     pub failures: Vec<String>,
+    /// If this is set, the page has only gaps.
+    pub counted: Option<Counted>,
+    pub version: u32,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -69,11 +123,18 @@ pub struct Followed {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
+    /// One key on each line, the newest first.
     pub verifier_key: String,
     /// The id of the node that answers.
     pub node: String,
     /// The node id and the name of each member.
     pub members: Vec<(String, String)>,
+    /// The same of those that have left, the latest first.
+    #[serde(default)]
+    pub former_members: Vec<(String, String)>,
     /// The node id and the signed note of each anchored checkpoint.
     pub checkpoints: Vec<(String, String)>,
+    /// About the settings of the node that answers.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }

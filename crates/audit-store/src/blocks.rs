@@ -15,7 +15,7 @@ const MAX_LINE_BYTES: u64 = 4 << 20;
 
 /// The times of the earliest and the latest record, in seconds. The default contains no time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Span {
+pub struct Span {
     pub earliest: u64,
     pub latest: u64,
 }
@@ -27,6 +27,16 @@ impl Default for Span {
 }
 
 impl Span {
+    pub const ALL: Self = Self { earliest: 0, latest: u64::MAX };
+
+    pub fn at(time: u64) -> Self {
+        Self { earliest: time, latest: time }
+    }
+
+    pub fn is_empty(self) -> bool {
+        self.earliest > self.latest
+    }
+
     pub fn join(self, other: Self) -> Self {
         Self { earliest: self.earliest.min(other.earliest), latest: self.latest.max(other.latest) }
     }
@@ -43,13 +53,15 @@ pub(crate) struct Block {
     pub length: u64,
     pub records: u64,
     pub span: Span,
+    /// Of a block that is not compressed: the CRC-32 of what the node wrote, or first read.
+    pub crc: u32,
 }
 
 impl Block {
     pub fn count(&mut self, line: &[u8]) {
         self.records += 1;
         if let Some(time) = time_of(line) {
-            self.span = self.span.join(Span { earliest: time, latest: time });
+            self.span = self.span.join(Span::at(time));
         }
     }
 
@@ -76,15 +88,19 @@ impl BlockTable {
 
     /// Notes lines that were appended to the file.
     pub fn append(&mut self, lines: &[u8]) {
-        let mut left = lines.len() as u64;
-        for line in split_lines(lines) {
+        let mut rest = lines;
+        while !rest.is_empty() {
             if self.0.last().is_none_or(|block| block.length >= BLOCK_BYTES) {
                 self.0.push(Block { offset: self.bytes(), ..Block::default() });
             }
-            let Some(block) = self.0.last_mut() else { continue };
-            let length = left.min(line.len() as u64 + 1);
-            (block.length, left) = (block.length + length, left - length);
-            block.count(line);
+            let Some(block) = self.0.last_mut() else { return };
+            let last = rest.len().min((BLOCK_BYTES - block.length) as usize) - 1;
+            let end = memchr::memchr(b'\n', &rest[last..]).map_or(rest.len(), |at| last + at + 1);
+            let (taken, mut crc) = (&rest[..end], crc32fast::Hasher::new_with_initial(block.crc));
+            split_lines(taken).for_each(|line| block.count(line));
+            crc.update(taken);
+            (block.length, block.crc, rest) =
+                (block.length + end as u64, crc.finalize(), &rest[end..]);
         }
     }
 

@@ -6,6 +6,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rustix::io::Errno;
+
 /// Locks a mutex. Poisoning is harmless: a panic leaves at worst what a crash leaves.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -59,6 +61,24 @@ pub(crate) fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> 
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
     }
+}
+
+/// Returns whether a failure to read a file is about its contents or its kind. Others may pass.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        None | Some(Errno::NOENT | Errno::ISDIR | Errno::NOTDIR | Errno::LOOP)
+    )
+}
+
+/// Returns the names in a directory, in order. A missing directory has none.
+pub(crate) fn names_in(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in dir.is_dir().then(|| fs::read_dir(dir)).transpose()?.into_iter().flatten() {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.sort();
+    Ok(names)
 }
 
 pub(crate) fn invalid(text: impl Into<String>) -> io::Error {

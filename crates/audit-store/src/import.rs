@@ -3,15 +3,17 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::blocks::read_blocks;
+use crate::change_id::ChangeId;
 use crate::files::{self, unless_missing};
-use crate::journal::ChangeId;
 use crate::log::Log;
+use crate::note::{Signer, Verifier};
 use crate::record::{event_id_of, is_of_earlier_release, split_lines};
 
 const PLAN_FILE: &str = "earlier.json";
@@ -33,6 +35,8 @@ struct Plan {
     end: u64,
     /// Whether records before `start` are left out for their size.
     is_cut: bool,
+    /// Lets the copy go on after a restart, once the node signs.
+    note: String,
 }
 
 impl Plan {
@@ -40,7 +44,23 @@ impl Plan {
     fn new(number: u64, file: &fs::Metadata, offset: u64, store_bytes: u64) -> Self {
         let most = store_bytes.saturating_mul(MAX_BYTES_PER_STORE_BYTE);
         let start = offset.max(file.len().saturating_sub(most));
-        Self { number, inode: file.ino(), start, end: file.len(), is_cut: start > offset }
+        Self {
+            number,
+            inode: file.ino(),
+            start,
+            end: file.len(),
+            is_cut: start > offset,
+            note: String::new(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let Self { number, inode, start, end, .. } = self;
+        format!("keystead audit import\n{number} {inode} {start} {end}\n")
+    }
+
+    fn save(&self, store_dir: &Path) -> io::Result<()> {
+        files::replace_file(&store_dir.join(PLAN_FILE), &serde_json::to_vec(self)?)
     }
 
     /// The log stores the offset in the file as its last change.
@@ -56,7 +76,7 @@ impl Plan {
         let has_grown = !is_same || file.len() > self.end;
         let offset = if is_same { self.offset(log) } else { 0 };
         (has_grown && ends_with_earlier_record(path).ok()?)
-            .then(|| Self::new(self.number + 1, &file, offset, store_bytes))
+            .then(|| Self::new(self.number.saturating_add(1), &file, offset, store_bytes))
     }
 }
 
@@ -85,11 +105,34 @@ impl Import {
         };
         if let Some(plan) = &new {
             // On a full disk the next start plans again. Searches show each record once.
-            let _ = files::replace_file(&path, &serde_json::to_vec(plan)?);
+            let _ = plan.save(store_dir);
         }
         let plan = new.or(saved).unwrap_or_default();
         let file = plain_file.and_then(|path| find_by_inode(path, plan.inode));
         Ok((plan.offset(log) < plan.end).then_some(Self { plan, file }))
+    }
+
+    pub fn is_signed(&self, verifier: &Verifier) -> bool {
+        verifier.open(&self.plan.note).is_some_and(|(text, _)| text == self.plan.text())
+    }
+
+    pub fn sign(&mut self, store_dir: &Path, signer: &Signer) -> io::Result<()> {
+        self.plan.note = signer.sign(&self.plan.text())?;
+        self.plan.save(store_dir)
+    }
+
+    /// Leaves a plan with nothing to copy.
+    pub fn end(self, store_dir: &Path) {
+        let Plan { number, end, .. } = self.plan;
+        // If this fails, the next start finds the same plan finished, or refuses it again.
+        let _ =
+            Plan { number: number.saturating_add(1), start: end, note: String::new(), ..self.plan }
+                .save(store_dir);
+    }
+
+    /// Returns the bytes of the file that are still to be copied.
+    pub fn rest(&self, log: &Log) -> Range<u64> {
+        self.plan.offset(log)..self.plan.end
     }
 
     /// Copies the next part. Returns whether the import has ended.

@@ -16,13 +16,21 @@ use crate::journal::{Journal, to_line};
 use crate::packed::MAX_FRAME_BYTES;
 use crate::record::{Field, Record, Term, last_segment, split_lines};
 
-const FORMAT: u32 = 1;
 /// With these two numbers, about one block in 300 is read in vain.
 const BITS_PER_TERM: usize = 12;
 const ROWS_PER_TERM: u64 = 6;
 /// A block is stored as four numbers: length, records, earliest and latest time.
 const BLOCK_ENTRY_BYTES: u64 = 32;
 const MAX_HEADER_BYTES: u64 = 4096;
+
+/// Which terms an index has. Release 0.3.0 reads only the first format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum IndexFormat {
+    #[default]
+    First = 1,
+    /// Also has the terms of `Record::visit_later_terms`.
+    Second = 2,
+}
 
 /// The first line of an index.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -44,9 +52,14 @@ pub(crate) struct Summary {
 pub(crate) struct IndexBuilder {
     blocks: Vec<(Block, Vec<u64>)>,
     crc: flate2::Crc,
+    format: IndexFormat,
 }
 
 impl IndexBuilder {
+    pub fn new(format: IndexFormat) -> Self {
+        Self { format, ..Self::default() }
+    }
+
     /// Adds a block by its lines and their compressed form.
     pub fn add(&mut self, lines: &[u8], frame: &[u8]) {
         let mut block = Block { length: frame.len() as u64, ..Block::default() };
@@ -55,6 +68,9 @@ impl IndexBuilder {
             block.count(line);
             if let Some(record) = Record::parse(line) {
                 record.visit_terms(|field, value| hashes.push(term_hash(field, value)));
+                if self.format == IndexFormat::Second {
+                    record.visit_later_terms(|field, value| hashes.push(term_hash(field, value)));
+                }
             }
         }
         hashes.sort_unstable();
@@ -69,7 +85,7 @@ impl IndexBuilder {
         let terms = self.blocks.iter().map(|(_, hashes)| hashes.len()).max().unwrap_or_default();
         let (rows, width) = (terms.max(1) * BITS_PER_TERM, self.blocks.len().div_ceil(8));
         let mut file = to_line(&Summary {
-            format: FORMAT,
+            format: self.format as u32,
             origin: journal.map(|journal| journal.header.origin.clone()).unwrap_or_default(),
             first: journal.map_or(0, |journal| journal.header.tree.size),
             end: journal.map_or(0, |journal| journal.tree().size),
@@ -124,10 +140,18 @@ impl Index {
         let (blocks, rows) = (u128::from(summary.blocks), u128::from(summary.rows));
         let body = blocks * u128::from(BLOCK_ENTRY_BYTES) + rows * blocks.div_ceil(8);
         let has_its_size = header.len() as u128 + body == u128::from(file.metadata()?.len());
-        if summary.format != FORMAT || rows == 0 || !has_its_size {
+        if !(1..=2).contains(&summary.format)
+            || summary.first > summary.end
+            || rows == 0
+            || !has_its_size
+        {
             return Err(invalid("the index is damaged"));
         }
         Ok(Self { file, summary, header_bytes: header.len() as u64 })
+    }
+
+    pub fn format(&self) -> IndexFormat {
+        if self.summary.format == 1 { IndexFormat::First } else { IndexFormat::Second }
     }
 
     /// Returns the blocks that may have a record that meets all conditions.
@@ -152,6 +176,9 @@ impl Index {
 
     /// Clears the bits of the blocks that lack `term`.
     fn blocks_with(&self, term: &Term, mut blocks: Vec<u8>) -> io::Result<Vec<u8>> {
+        if self.format() == IndexFormat::First && term.may_be_later() {
+            return Ok(blocks);
+        }
         let start = self.header_bytes + self.summary.blocks * BLOCK_ENTRY_BYTES;
         let mut bits = vec![0; blocks.len()];
         for row in rows_of(term_hash(term.0, &term.1), self.summary.rows) {
@@ -170,7 +197,7 @@ impl Index {
             if length > MAX_FRAME_BYTES {
                 return Err(invalid("the index is damaged"));
             }
-            blocks.push(Block { offset, length, records, span: Span { earliest, latest } });
+            blocks.push(Block { offset, length, records, span: Span { earliest, latest }, crc: 0 });
             offset += length;
         }
         Ok(blocks)

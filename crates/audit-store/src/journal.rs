@@ -1,50 +1,20 @@
 //! The journal of a segment: the state of the tree at its start, and at each checkpoint in it.
 
 use std::path::Path;
-use std::str::FromStr;
-use std::{fmt, fs, io};
+use std::{fs, io};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::change_id::ChangeId;
 use crate::files::invalid;
 use crate::merkle::{Fingerprint, Tree};
+use crate::note::Extensions;
 
 const FORMAT: u32 = 1;
 /// When a segment is packed, entries are merged until each has so many records.
 const RECORDS_PER_PACKED_ENTRY: usize = 1024;
-
-/// Names a replicated change. As text it is `STREAM-NUMBER`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeId {
-    /// Differs between clusters, and after a recovery, which may use numbers again.
-    pub stream: u64,
-    pub number: u64,
-}
-
-impl ChangeId {
-    /// Returns whether this change is new to a reader that has seen `last`.
-    pub fn is_after(self, last: Option<Self>) -> bool {
-        last.is_none_or(|last| last.stream != self.stream || last.number < self.number)
-    }
-}
-
-impl fmt::Display for ChangeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{}", self.stream, self.number)
-    }
-}
-
-impl FromStr for ChangeId {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (stream, number) = text.split_once('-').unwrap_or_default();
-        Ok(Self { stream: u64::from_str_radix(stream, 16)?, number: number.parse()? })
-    }
-}
 
 /// The first line of a journal.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -81,6 +51,12 @@ pub(crate) struct Entry {
     /// Whether the segment ends here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
+}
+
+impl Entry {
+    pub fn extensions(&self) -> Extensions {
+        self.checkpoint.as_deref().map(Extensions::parse).unwrap_or_default()
+    }
 }
 
 fn to_base64<S: Serializer>(all: &[Fingerprint], serializer: S) -> Result<S::Ok, S::Error> {
@@ -132,6 +108,17 @@ impl Journal {
         self.entries.last().map_or(&self.header.tree, |entry| &entry.tree)
     }
 
+    /// Returns the length of the records that the journal covers.
+    pub fn bytes(&self) -> u64 {
+        self.entries.last().map_or(0, |entry| entry.bytes)
+    }
+
+    /// Returns the length that the file has as a node writes it.
+    pub fn written_length(&self) -> io::Result<u64> {
+        let lines = self.entries.iter().map(to_line).chain([to_line(&self.header)]);
+        lines.map(|line| Ok(line?.len() as u64)).sum()
+    }
+
     pub fn is_closed(&self) -> bool {
         self.entries.last().is_some_and(|entry| entry.closed)
     }
@@ -145,8 +132,12 @@ impl Journal {
         let (mut text, mut fingerprints) = (to_line(&self.header)?, Vec::new());
         for (at, entry) in self.entries.iter().enumerate() {
             fingerprints.extend_from_slice(&entry.fingerprints);
-            let next_is_signed = self.entries.get(at + 1).is_some_and(|e| e.checkpoint.is_some());
-            if fingerprints.len() >= RECORDS_PER_PACKED_ENTRY || !next_is_signed {
+            let next_says_as_much = self.entries.get(at + 1).is_some_and(|next| {
+                next.checkpoint.is_some()
+                    && !next.closed
+                    && next.extensions().adopted.starts_with(&entry.extensions().adopted)
+            });
+            if fingerprints.len() >= RECORDS_PER_PACKED_ENTRY || !next_says_as_much {
                 let fingerprints = std::mem::take(&mut fingerprints);
                 text.extend(to_line(&Entry { fingerprints, ..entry.clone() })?);
             }

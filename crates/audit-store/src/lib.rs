@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! Store ─► Log (requests, changes, earlier) ─► Segment ─► records, journal, index
+//!   └───► Store (inherited from a former member)
 //! ```
 //!
 //! `docs/audit-formats.md` specifies the files.
@@ -10,12 +11,19 @@
 
 mod alignment;
 mod blocks;
+mod change_id;
+mod coverage;
+mod drop_note;
+mod evidence;
 mod files;
+mod gap;
 mod import;
 mod index;
+mod integrity;
 mod journal;
 mod lines;
 mod log;
+mod log_file;
 mod merkle;
 mod note;
 mod packed;
@@ -23,20 +31,28 @@ mod proof;
 mod query;
 mod record;
 mod retention;
+mod runs;
 mod search;
 mod segment;
 mod store;
+mod tally;
 mod verify;
 
+pub use blocks::Span;
+pub use change_id::ChangeId;
+pub use coverage::{AnchoredTree, FILES_MISSING, HeldTree, Holdings, Missing};
 pub use files::replace_file;
-pub use journal::ChangeId;
+pub use gap::Gap;
 pub use lines::LineSource;
 pub use log::{Log, LogName, Position};
+pub use log_file::log_file_to_lines;
 pub use note::{Checkpoint, Signer, Verifier};
 pub use proof::Proof;
-pub use query::{Cursor, Found, Gap, Page, Query};
+pub use query::{Cursor, Found, Page, Query};
 pub use record::{Field, Record, Term, is_of_earlier_release, last_change, split_lines};
 pub use retention::{DropReason, Dropped, Retention};
+pub use runs::{DISORDER_SECONDS, Run, Runs};
 pub use search::{Redaction, Search};
-pub use store::{Anchor, Store};
-pub use verify::{Finding, FindingKind, Progress, Report};
+pub use store::{Anchor, ChangeLines, ClusterStage, Incident, Round, Store, TrailFile};
+pub use tally::{Caller, Count, DAY_SECONDS, Tally};
+pub use verify::{Adopted, Finding, FindingKind, Progress, Report};

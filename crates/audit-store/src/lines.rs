@@ -1,16 +1,17 @@
-//! Records that are not in a store: those of a plain audit file.
+//! Records that are not in a store: those of a plain audit file, an export or a delivered file.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
 
 use crate::blocks::BlockTable;
+use crate::log_file::{is_log_file, log_file_to_lines};
 use crate::record::{Record, split_lines};
 use crate::segment::Blocks;
 
-/// A file with one record on each line.
 pub struct LineSource {
     file: File,
     table: BlockTable,
@@ -34,6 +35,14 @@ impl LineSource {
             io::copy(&mut decoded, &mut copy).map(|_| copy)
         });
         let mut file = copy.transpose()?.unwrap_or(file);
+        let mut head = [0; 256];
+        let length = file.read_at(&mut head, 0)?;
+        if is_log_file(&head[..length]) {
+            let mut lines = tempfile::tempfile()?;
+            file.rewind()?;
+            log_file_to_lines(file, &mut lines)?;
+            file = lines;
+        }
         file.rewind()?;
         Ok(Self { table: BlockTable::scan(&file)?, file })
     }

@@ -12,7 +12,7 @@ use crate::files::invalid;
 use crate::journal::Journal;
 use crate::log::Log;
 use crate::merkle::{Hash, root_of_path};
-use crate::note::{Checkpoint, Verifier};
+use crate::note::{Checkpoint, Extensions, Verifier};
 use crate::record::{Field, Term, event_id_of, split_lines};
 use crate::segment::Segment;
 
@@ -36,6 +36,11 @@ impl Proof {
             return Err("its record is not in the tree of its checkpoint");
         }
         Ok(checkpoint)
+    }
+
+    /// Returns whether the node signed the record only after it had found it on its disk.
+    pub fn is_adopted(&self) -> bool {
+        Extensions::parse(&self.note).adopted.iter().any(|records| records.contains(&self.index))
     }
 
     fn leads_to(&self, checkpoint: &Checkpoint) -> bool {
@@ -68,10 +73,11 @@ impl FromStr for Proof {
     }
 }
 
+/// Proves the first record of a log that has this id. A later one cannot override it.
 pub(crate) fn prove(log: &Log, event_id: &str) -> io::Result<Option<Proof>> {
     let conditions = [vec![Term(Field::EventId, event_id.to_owned())]];
     let segments = log.segments();
-    for (at, segment) in segments.iter().enumerate().rev() {
+    for (at, segment) in segments.iter().enumerate() {
         // Skip what cannot be read: another segment or another member may have the record.
         let Ok(blocks) = segment.candidates(&conditions) else { continue };
         for lines in blocks.blocks.iter().flat_map(|block| blocks.read(block)) {

@@ -8,8 +8,8 @@ use keystead_types::RequestId;
 use serde::{Deserialize, Serialize};
 
 use crate::blocks::Span;
-use crate::log::LogName;
-use crate::record::Term;
+use crate::gap::Gap;
+use crate::record::{Term, is_same_record};
 
 /// A page has at most so many bytes of records, or one record.
 const MAX_PAGE_BYTES: usize = 1536 * 1024;
@@ -29,7 +29,8 @@ pub struct Query {
 }
 
 impl Query {
-    pub(crate) fn span(&self) -> Span {
+    /// Returns the times that this page and the later ones can have.
+    pub fn span(&self) -> Span {
         let all =
             Span { earliest: self.since.unwrap_or(0), latest: self.until.unwrap_or(u64::MAX) };
         match self.after {
@@ -41,20 +42,31 @@ impl Query {
         }
     }
 
+    /// Returns the times that this page covers, if it ends at `next`.
+    pub fn span_until(&self, next: Option<Cursor>) -> Span {
+        let all = self.span();
+        match next {
+            None => all,
+            Some(next) if self.oldest_first => Span { latest: all.latest.min(next.time), ..all },
+            Some(next) => Span { earliest: all.earliest.max(!next.time), ..all },
+        }
+    }
+
     pub(crate) fn cursor(&self, time: u64, id: RequestId) -> Cursor {
         let id = u128::from_be_bytes(*id.bytes());
         if self.oldest_first { Cursor { time, id } } else { Cursor { time: !time, id: !id } }
     }
 
     /// Returns the first cursor that a record within `span` can have.
-    pub(crate) fn start_of(&self, span: Span) -> Cursor {
+    pub fn start_of(&self, span: Span) -> Cursor {
         Cursor { time: if self.oldest_first { span.earliest } else { !span.latest }, id: 0 }
     }
 }
 
 /// A place in the results of a query. Records are ordered by time and event id, so all copies of a
-/// record have the same cursor. Both are inverted if the newest records come first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// record have the same cursor. Both are inverted if the newest records come first. The default
+/// is before all records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Cursor {
     time: u64,
@@ -63,7 +75,7 @@ pub struct Cursor {
 
 impl Cursor {
     /// Returns the last cursor of the second before this one's.
-    pub(crate) fn end_of_previous_second(self) -> Option<Self> {
+    pub fn end_of_previous_second(self) -> Option<Self> {
         Some(Self { time: self.time.checked_sub(1)?, id: u128::MAX })
     }
 }
@@ -103,23 +115,12 @@ pub struct Found {
     pub line: String,
 }
 
-/// Records that a search could not read, although retention has not dropped them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gap {
-    /// The member that lacks them. The caller that asks several members fills this in.
-    pub member: String,
-    pub log: LogName,
-    /// The times between which they lie, in seconds.
-    pub since: u64,
-    pub until: u64,
-    pub cause: String,
-}
-
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Page {
     pub records: Vec<Found>,
     /// Where the next page begins. The search is complete up to there. `None` on the last page.
     pub next: Option<Cursor>,
+    /// All that touch the period of this page.
     pub gaps: Vec<Gap>,
 }
 
@@ -138,7 +139,8 @@ impl Page {
 
 /// The first records of a search, each once.
 pub(crate) struct Results {
-    records: BTreeMap<Cursor, String>,
+    /// Records that differ are all kept, so that a forgery cannot hide the one whose id it has.
+    records: BTreeMap<Cursor, Vec<String>>,
     limit: usize,
     bytes: usize,
     /// The first record that did not fit.
@@ -155,16 +157,20 @@ impl Results {
     }
 
     pub fn insert(&mut self, cursor: Cursor, line: String) {
-        if !self.has_room_at(cursor) || self.records.contains_key(&cursor) {
+        let mut known = self.records.get(&cursor).into_iter().flatten();
+        if !self.has_room_at(cursor)
+            || known.any(|one| is_same_record(one.as_bytes(), line.as_bytes()))
+        {
             return;
         }
         self.bytes += line.len();
-        self.records.insert(cursor, line);
+        self.records.entry(cursor).or_default().push(line);
         while (self.records.len() > self.limit || self.bytes > MAX_PAGE_BYTES)
             && self.records.len() > 1
-            && let Some((excluded, line)) = self.records.pop_last()
+            && let Some((excluded, lines)) = self.records.pop_last()
         {
-            (self.first_excluded, self.bytes) = (Some(excluded), self.bytes - line.len());
+            self.first_excluded = Some(excluded);
+            self.bytes -= lines.iter().map(String::len).sum::<usize>();
         }
     }
 
@@ -173,14 +179,11 @@ impl Results {
         let last_that_fits = self.first_excluded.and(self.records.keys().next_back().copied());
         let next = last_that_fits.into_iter().chain(complete_to).min();
         let is_on_page = |cursor: Cursor| next.is_none_or(|next| cursor <= next);
-        // A gap belongs to the one page on which it begins.
-        let asked = Query { after: None, ..query.clone() }.span();
-        gaps.retain(|gap| {
-            let span = Span { earliest: gap.since, latest: gap.until };
-            let start = query.start_of(span);
-            span.overlaps(asked) && Some(start) > query.after && is_on_page(start)
-        });
-        let records = self.records.into_iter().take_while(|(cursor, _)| is_on_page(*cursor));
-        Page { records: records.map(|(cursor, line)| Found { cursor, line }).collect(), next, gaps }
+        gaps.retain(|gap| gap.span().overlaps(query.span_until(next)));
+        Gap::merge(&mut gaps);
+        let groups = self.records.into_iter().take_while(|(cursor, _)| is_on_page(*cursor));
+        let records = groups
+            .flat_map(|(cursor, lines)| lines.into_iter().map(move |line| Found { cursor, line }));
+        Page { records: records.collect(), next, gaps }
     }
 }

@@ -7,8 +7,9 @@ use std::sync::LazyLock;
 use keystead_types::{RequestId, UnixMillis};
 use memchr::memmem::{Finder, FinderRev};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::journal::ChangeId;
+use crate::change_id::ChangeId;
 
 /// What a search can ask about a record. The numbers are part of the format of indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,11 +34,37 @@ pub enum Field {
     ResourceType = 13,
     /// A service that the FIPS module does not approve.
     FipsUnapproved = 14,
+    /// The access key from which the caller's session came.
+    SourceAccessKey = 15,
+    SourceAddress = 16,
 }
 
 /// A value that a field must have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Term(pub Field, pub String);
+
+impl Term {
+    /// Returns whether `Record::visit_later_terms` may give this term.
+    pub(crate) fn may_be_later(&self) -> bool {
+        self.0 == Field::SourceAddress || (self.0 == Field::Resource && names_identity(&self.1))
+    }
+}
+
+fn names_identity(name: &str) -> bool {
+    ["arn:aws:iam:", "arn:aws:sts:", "AKIA", "ASIA"].iter().any(|start| name.starts_with(start))
+}
+
+/// Where the records of IAM and STS name users, roles, sessions and access keys.
+const IDENTITY_POINTERS: [&str; 8] = [
+    "/requestParameters/roleArn",
+    "/requestParameters/accessKeyId",
+    "/responseElements/role/arn",
+    "/responseElements/user/arn",
+    "/responseElements/accessKey/accessKeyId",
+    "/responseElements/credentials/accessKeyId",
+    "/responseElements/assumedRoleUser/arn",
+    "/responseElements/federatedUser/arn",
+];
 
 type Text<'a> = Cow<'a, str>;
 
@@ -45,6 +72,8 @@ type Text<'a> = Cow<'a, str>;
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Record<'a> {
+    #[serde(skip)]
+    line: &'a [u8],
     #[serde(borrow)]
     pub user_identity: Identity<'a>,
     #[serde(borrow)]
@@ -134,6 +163,10 @@ struct NamedResources<'a> {
 struct AdditionalData<'a> {
     #[serde(borrow)]
     keystead_change: Text<'a>,
+    #[serde(borrow)]
+    keystead_source_access_key: Text<'a>,
+    #[serde(borrow)]
+    keystead_node: Text<'a>,
     keystead_fips_unapproved: Vec<String>,
 }
 
@@ -152,6 +185,7 @@ impl<'a> Record<'a> {
         serde_json::from_str(std::str::from_utf8(line).ok()?)
             .ok()
             .filter(|one: &Self| !one.event_id.is_empty())
+            .map(|one| Self { line, ..one })
     }
 
     /// Returns CloudTrail's `Username`.
@@ -170,6 +204,24 @@ impl<'a> Record<'a> {
             &self.user_identity;
         let names = [arn, principal_id, invoked_by, account_id, r#type];
         names.into_iter().find(|name| !name.is_empty()).map_or("", |name| name)
+    }
+
+    /// Returns the role or user whose session the caller is, as far as the record names it.
+    pub fn session_of(&self) -> &str {
+        let Identity { r#type, principal_id, session_context, .. } = &self.user_identity;
+        match &**r#type {
+            "AWSAccount" => principal_id.split_once(':').map_or("", |(role, _)| role),
+            _ => &session_context.session_issuer.arn,
+        }
+    }
+
+    pub fn source_access_key(&self) -> &str {
+        &self.additional_event_data.keystead_source_access_key
+    }
+
+    /// Returns the name of the member that took the request.
+    pub fn node(&self) -> &str {
+        &self.additional_event_data.keystead_node
     }
 
     /// Returns the type and name of each resource, as CloudTrail's `Resources`.
@@ -224,6 +276,7 @@ impl<'a> Record<'a> {
         let identity = &self.user_identity;
         let issuer = &identity.session_context.session_issuer;
         add(Field::AccessKeyId, &identity.access_key_id);
+        add(Field::SourceAccessKey, self.source_access_key());
         add(Field::Username, self.username());
         let names = [self.principal(), self.username(), &issuer.arn, &issuer.user_name];
         for name in names.into_iter().chain([&*identity.invoked_by, &identity.account_id]) {
@@ -245,13 +298,27 @@ impl<'a> Record<'a> {
         }
     }
 
+    /// Calls `visit` with the values that the indexes of release 0.3.0 lack.
+    pub(crate) fn visit_later_terms(&self, mut visit: impl FnMut(Field, &str)) {
+        visit(Field::SourceAddress, &self.source_ip_address);
+        if matches!(&*self.event_source, "iam.amazonaws.com" | "sts.amazonaws.com") {
+            let whole: Value = serde_json::from_slice(self.line).unwrap_or_default();
+            let names = IDENTITY_POINTERS.iter().filter_map(|place| whole.pointer(place)?.as_str());
+            names.filter(|name| names_identity(name)).for_each(|name| visit(Field::Resource, name));
+        }
+    }
+
     /// Returns whether the record has at least one term of each condition.
     pub fn matches(&self, conditions: &[Vec<Term>]) -> bool {
         conditions.iter().all(|terms| {
             let mut found = false;
-            self.visit_terms(|field, value| {
+            let mut compare = |field, value: &str| {
                 found |= terms.iter().any(|term| term.0 == field && term.1 == value);
-            });
+            };
+            self.visit_terms(&mut compare);
+            if terms.iter().any(Term::may_be_later) {
+                self.visit_later_terms(compare);
+            }
             found
         })
     }
@@ -271,9 +338,10 @@ pub(crate) fn time_of(line: &[u8]) -> Option<u64> {
     }
     let parse = |text: &str| text.parse().ok().map(UnixMillis::seconds);
     let Some(at) = FIELD.find(line) else { return parse(&Record::parse(line)?.event_time) };
-    let text = string_at(line, at + FIELD.needle().len())?;
+    let rest = &line[at + FIELD.needle().len()..];
     LAST.with_borrow_mut(|last| {
-        if last.0 != text {
+        if rest.strip_prefix(last.0.as_bytes()).and_then(<[u8]>::first) != Some(&b'"') {
+            let text = string_at(rest, 0)?;
             *last = (text.to_owned(), parse(text));
         }
         last.1
@@ -296,7 +364,27 @@ pub fn is_of_earlier_release(line: &[u8]) -> bool {
     event_id_of(line).is_none_or(|id| id.bytes()[6] >> 4 != 7)
 }
 
-fn string_at(line: &[u8], start: usize) -> Option<&str> {
+/// Returns whether two lines are copies of one record. A recovery gives waiting changes other ids.
+pub(crate) fn is_same_record(one: &[u8], other: &[u8]) -> bool {
+    let essence = |line| {
+        let mut record: Value = serde_json::from_slice(line).ok()?;
+        record.pointer_mut("/additionalEventData/keysteadChange").map(Value::take);
+        Some(record)
+    };
+    one == other || essence(one) == essence(other)
+}
+
+/// Returns the id of a replicated change without parsing the line. No object that a client can fill
+/// comes after `additionalEventData`.
+pub(crate) fn change_of(line: &[u8]) -> Option<ChangeId> {
+    static FIELDS: LazyLock<[Finder<'_>; 2]> =
+        LazyLock::new(|| [r#""additionalEventData":{"#, r#""keysteadChange":""#].map(Finder::new));
+    let [object, field] = &*FIELDS;
+    let rest = &line[object.find_iter(line).last()?..];
+    string_at(rest, field.find(rest)? + field.needle().len())?.parse().ok()
+}
+
+pub(crate) fn string_at(line: &[u8], start: usize) -> Option<&str> {
     let rest = &line[start..];
     std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()
 }

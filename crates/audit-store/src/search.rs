@@ -10,9 +10,10 @@ use std::time::Instant;
 use memchr::memmem::Finder;
 
 use crate::blocks::{Block, Span};
+use crate::gap::Gap;
 use crate::lines::LineSource;
-use crate::log::{Log, LogName};
-use crate::query::{Cursor, Gap, Page, Query, Results};
+use crate::log::LogName;
+use crate::query::{Cursor, Page, Query, Results};
 use crate::record::{Field, Record, Term, event_id_of, split_lines, time_of};
 use crate::segment::{Blocks, Segment};
 use crate::store::Store;
@@ -20,8 +21,8 @@ use crate::store::Store;
 /// Few records have this field, but many contain the names of its values, such as `RSA`.
 const FIPS_FIELD: &str = "keysteadFipsUnapproved";
 
-enum Work<'a> {
-    Segment(&'a Log, Arc<Segment>),
+enum Work {
+    Segment(LogName, Arc<Segment>),
     Block(LogName, Rc<Blocks>, Block),
 }
 
@@ -34,7 +35,7 @@ pub struct Search<'a> {
     /// A matching line contains one of these texts, if there are any. Others are not parsed.
     needles: Vec<Finder<'a>>,
     /// What is still to be read, by the first cursor that it can have and a serial number.
-    work: BTreeMap<(Cursor, usize), Work<'a>>,
+    work: BTreeMap<(Cursor, usize), Work>,
     serial: usize,
     results: Results,
     gaps: Vec<Gap>,
@@ -60,14 +61,14 @@ impl<'a> Search<'a> {
         Self { redaction, ..self }
     }
 
-    pub fn add_store(&mut self, store: &'a Store) {
-        self.gaps.extend(store.gaps());
+    /// The page names only the files that cannot be read. For all gaps, see `Store::holdings`.
+    pub fn add_store(&mut self, store: &Store) {
         for log in store.logs() {
             for segment in log.segments() {
-                let span = segment.contents().span;
-                self.add_work(span, Work::Segment(log, segment));
+                self.add_work(segment.run().span, Work::Segment(log.name, segment));
             }
         }
+        store.inherited().values().for_each(|inherited| self.add_store(inherited));
     }
 
     pub fn add_file(&mut self, file: &LineSource) -> io::Result<()> {
@@ -111,14 +112,17 @@ impl<'a> Search<'a> {
             }
             match work {
                 Work::Segment(log, segment) => match segment.candidates(&self.query.conditions) {
-                    Ok(blocks) => self.add_blocks(log.name, blocks),
-                    Err(_) if !log.has(&segment) => {}
-                    Err(error) => self.add_gap(log.name, segment.contents().span, &error),
+                    Ok(blocks) => self.add_blocks(log, blocks),
+                    Err(_) if segment.contents().is_removed => {}
+                    Err(error) => self.add_gap(log, segment.contents().span, &error),
                 },
-                Work::Block(log, blocks, block) => match blocks.read(&block) {
-                    Ok(lines) => self.add_lines(&lines),
-                    Err(error) => self.add_gap(log, block.span, &error),
-                },
+                Work::Block(log, blocks, block) => {
+                    let lines =
+                        blocks.read_unchecked(&block).inspect(|lines| self.add_lines(lines));
+                    if let Err(error) = lines.and_then(|lines| blocks.check(&block, &lines)) {
+                        self.add_gap(log, block.span, &error);
+                    }
+                }
             }
         }
         self.results.into_page(self.query, complete_to, self.gaps)
@@ -135,7 +139,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn add_work(&mut self, span: Span, work: Work<'a>) {
+    fn add_work(&mut self, span: Span, work: Work) {
         if span.overlaps(self.query.span()) {
             self.serial += 1;
             self.work.insert((self.query.start_of(span), self.serial), work);
@@ -147,11 +151,7 @@ impl<'a> Search<'a> {
             io::ErrorKind::NotFound => "their file is missing".to_owned(),
             _ => format!("their file cannot be read: {error}"),
         };
-        let (since, until) = (span.earliest, span.latest);
-        let gap = Gap { member: String::new(), log, since, until, cause };
-        if !self.gaps.contains(&gap) {
-            self.gaps.push(gap);
-        }
+        self.gaps.push(Gap::lost(log, span, cause));
     }
 }
 

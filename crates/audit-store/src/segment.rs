@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
+use std::time::Instant;
 
-use crate::blocks::{Block, BlockTable, Span, read_blocks};
+use crate::blocks::{Block, BlockTable, Span};
 use crate::files::{self, lock, unless_missing};
-use crate::index::{Index, IndexBuilder};
+use crate::index::{Index, IndexBuilder, IndexFormat};
 use crate::journal::{Header, Journal};
+use crate::merkle::Tree;
 use crate::packed;
-use crate::record::Term;
+use crate::record::{Term, split_lines};
+use crate::runs::{Run, Runs};
 
 const SEQUENCE_DIGITS: usize = 12;
 const PLAIN: &str = "jsonl";
@@ -64,7 +68,17 @@ impl SegmentFiles {
         self.stem.with_extension(INDEX)
     }
 
-    fn all(&self) -> [PathBuf; 4] {
+    /// A plain file beside a packed one counts only if it has the length in the journal.
+    fn has_plain_records(&self) -> bool {
+        let has_length = |bytes| {
+            Journal::read(&self.journal())
+                .is_ok_and(|journal| !journal.is_closed() || journal.bytes() == bytes)
+        };
+        let file = self.plain().metadata();
+        file.is_ok_and(|file| file.is_file() && (!self.packed().exists() || has_length(file.len())))
+    }
+
+    pub fn all(&self) -> [PathBuf; 4] {
         [self.plain(), self.packed(), self.index(), self.journal()]
     }
 
@@ -91,7 +105,18 @@ pub(crate) struct Segment {
     contents: Mutex<Contents>,
 }
 
-#[derive(Debug)]
+/// What this process knows about the files of a segment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Trust {
+    #[default]
+    Unknown,
+    /// It wrote them, or has compared their numbers, times and lengths with the journal.
+    Inspected,
+    /// They are evidence: they are never packed or deleted. The text says why.
+    Damaged(String),
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Contents {
     /// The number after its last record.
     pub end: u64,
@@ -101,6 +126,15 @@ pub(crate) struct Contents {
     pub plain: Option<BlockTable>,
     /// Whether the records and the journal are complete and on disk.
     pub is_finished: bool,
+    pub is_removed: bool,
+    pub trust: Trust,
+    /// Since when the system fails to read it.
+    pub failing_since: Option<Instant>,
+    /// The tree at its end, if only a later segment has a signature for that, and it was checked.
+    pub proven_end: Option<Tree>,
+    /// The replicated changes among its records before the number `changes_read_to`.
+    pub changes: Runs,
+    pub changes_read_to: u64,
 }
 
 /// An open file of records, and some of its blocks.
@@ -116,27 +150,34 @@ impl Blocks {
     }
 
     pub fn read(&self, block: &Block) -> io::Result<Vec<u8>> {
+        let lines = self.read_unchecked(block)?;
+        self.check(block, &lines).map(|()| lines)
+    }
+
+    pub fn read_unchecked(&self, block: &Block) -> io::Result<Vec<u8>> {
         let bytes = block.read(&self.file)?;
         if self.is_packed { packed::decompress(&bytes) } else { Ok(bytes) }
+    }
+
+    /// A packed block has a checksum of its own.
+    pub fn check(&self, block: &Block, lines: &[u8]) -> io::Result<()> {
+        let is_intact = self.is_packed || crc32fast::hash(lines) == block.crc;
+        if is_intact { Ok(()) } else { Err(files::invalid("it was changed")) }
     }
 }
 
 impl Segment {
     pub fn empty(files: SegmentFiles, header: &Header) -> Self {
         let (first, plain) = (header.tree.size, Some(BlockTable::default()));
-        let contents = Contents {
-            end: first,
-            span: Span::default(),
-            bytes_on_disk: 0,
-            plain,
-            is_finished: false,
-        };
+        let contents =
+            Contents { end: first, plain, trust: Trust::Inspected, ..Contents::default() };
         Self { files, origin: header.origin.clone(), first, contents: Mutex::new(contents) }
     }
 
     /// Reads what there is of a segment. Of a packed one, only the first line of the index is read.
     pub fn load(files: SegmentFiles) -> io::Result<Self> {
-        let plain = unless_missing(File::open(files.plain()))?.map(BlockTable::scan).transpose()?;
+        let plain = files.has_plain_records().then(|| unless_missing(File::open(files.plain())));
+        let plain = plain.transpose()?.flatten().map(BlockTable::scan).transpose()?;
         let index = plain.is_none().then(|| Index::open(&files.index()).ok()).flatten();
         let (origin, first, end, span) = match index {
             Some(Index { summary, .. }) => {
@@ -144,8 +185,7 @@ impl Segment {
             }
             None => {
                 // Without records or an index, the segment may concern any time.
-                let unknown = Span { earliest: 0, latest: u64::MAX };
-                let span = plain.as_ref().map_or(unknown, BlockTable::span);
+                let span = plain.as_ref().map_or(Span::ALL, BlockTable::span);
                 match Journal::read(&files.journal()) {
                     Ok(journal) => {
                         let end = journal.tree().size;
@@ -156,8 +196,41 @@ impl Segment {
             }
         };
         let bytes_on_disk = files.bytes_on_disk();
-        let contents = Contents { end, span, bytes_on_disk, plain, is_finished: true };
+        let contents =
+            Contents { end, span, bytes_on_disk, plain, is_finished: true, ..Contents::default() };
         Ok(Self { files, origin, first, contents: Mutex::new(contents) })
+    }
+
+    pub fn run(&self) -> Run {
+        let contents = self.contents();
+        Run { numbers: self.first..contents.end, span: contents.span }
+    }
+
+    pub fn is_damaged(&self) -> bool {
+        matches!(self.contents().trust, Trust::Damaged(_))
+    }
+
+    /// Calls `visit` with the number and the line of each record among `numbers`, in the blocks that
+    /// `is_wanted` accepts, until it returns `false`.
+    pub fn visit(
+        &self,
+        numbers: Range<u64>,
+        is_wanted: impl Fn(&Block) -> bool,
+        mut visit: impl FnMut(u64, &[u8]) -> bool,
+    ) -> io::Result<()> {
+        let (blocks, mut first) = (self.candidates(&[])?, self.first);
+        for block in &blocks.blocks {
+            let end = first.saturating_add(block.records);
+            if end > numbers.start && first < numbers.end && is_wanted(block) {
+                for (number, line) in (first..end).zip(split_lines(&blocks.read(block)?)) {
+                    if numbers.contains(&number) && !visit(number, line) {
+                        return Ok(());
+                    }
+                }
+            }
+            first = end;
+        }
+        Ok(())
     }
 
     pub fn contents(&self) -> MutexGuard<'_, Contents> {
@@ -178,14 +251,17 @@ impl Segment {
     }
 
     /// Compresses and indexes a finished segment. A crash leaves the plain file, which then counts.
-    pub fn pack(&self) -> io::Result<()> {
-        let Some(plain) = unless_missing(File::open(self.files.plain()))? else {
-            self.contents().plain = None;
-            return Ok(());
-        };
-        let (mut compressor, mut index) = (packed::compressor()?, IndexBuilder::default());
+    pub fn pack(&self, format: IndexFormat) -> io::Result<()> {
+        let plain = self.candidates(&[])?;
+        if plain.file.metadata()?.len()
+            != plain.blocks.iter().map(|block| block.length).sum::<u64>()
+        {
+            return Err(files::invalid("its length was changed"));
+        }
+        let (mut compressor, mut index) = (packed::compressor()?, IndexBuilder::new(format));
         files::replace(&self.files.packed(), |packed| {
-            read_blocks(plain, |lines| {
+            plain.blocks.iter().try_for_each(|block| {
+                let lines = &plain.read(block)?;
                 let frame = compressor.compress(lines)?;
                 index.add(lines, &frame);
                 packed.write_all(&frame)

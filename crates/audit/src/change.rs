@@ -23,6 +23,15 @@ pub(crate) fn change_id(view: &View, number: u64) -> ChangeId {
     ChangeId { stream, number }
 }
 
+/// Returns the first change of each recovery that led to this state, oldest first.
+pub fn first_changes(view: &View) -> Vec<ChangeId> {
+    let cluster = change_id(view, 0).stream ^ view.incarnation().0;
+    let starts = view.audit().incarnations().iter();
+    starts
+        .map(|start| ChangeId { stream: cluster ^ start.incarnation, number: start.first_change })
+        .collect()
+}
+
 /// Returns the records in `view` that are new to a reader that has seen `last`.
 pub(crate) fn changes_after(
     view: &View,

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use keystead_crypto::fips::{self, Service, Watch};
-use keystead_types::{AccountId, KeyArn, Region, RequestId, UnixMillis};
+use keystead_types::{AccessKeyId, AccountId, KeyArn, Region, RequestId, UnixMillis};
 use serde::Serialize;
 
 use crate::identity::UserIdentity;
@@ -27,6 +27,9 @@ pub(crate) const ADMIN_SOURCE: &str = "admin.keystead";
 /// Larger parameters lose the white space in their policies. Unless they took effect, they are
 /// then truncated to this size.
 const MAX_PARAMETER_BYTES: usize = 128 * 1024;
+/// For a request that failed before it was authorised: the size of the parameters, and of the error.
+const MAX_DENIED_PARAMETER_BYTES: usize = 2048;
+const MAX_DENIED_TEXT_BYTES: usize = 1024;
 /// For a caller that is not authenticated: the size of the parameters, and of each other text.
 const MAX_STRANGER_PARAMETER_BYTES: usize = 512;
 const MAX_STRANGER_TEXT_BYTES: usize = 256;
@@ -141,6 +144,15 @@ pub struct AdditionalData {
     /// The id of the replicated change that this event records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_change: Option<String>,
+    /// The member that took the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_node: Option<AsText<Arc<str>>>,
+    /// The access key that began the caller's chain of sessions, if it is of the same account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_source_access_key: Option<AsText<AccessKeyId>>,
+    /// The grants without which the request would have been denied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keystead_grants: Vec<String>,
     /// Whether the request is a retry that got the result of an earlier attempt.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keystead_retry: bool,
@@ -197,6 +209,8 @@ pub struct Resource {
 pub struct TlsDetails {
     pub tls_version: AsText<Arc<str>>,
     pub cipher_suite: AsText<Arc<str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_provided_host_header: Option<AsText<Arc<str>>>,
 }
 
 impl Event {
@@ -352,6 +366,12 @@ impl Event {
             let texts = [&mut self.user_agent, &mut self.error_message].into_iter().flatten();
             texts.for_each(|text| truncate(text, MAX_STRANGER_TEXT_BYTES));
             self.limit_parameters(|all| all.truncate_to(MAX_STRANGER_PARAMETER_BYTES));
+        } else if self.error_code.is_some()
+            && !self.is_authorised
+            && self.event_source != ADMIN_SOURCE
+        {
+            self.error_message.iter_mut().for_each(|text| truncate(text, MAX_DENIED_TEXT_BYTES));
+            self.limit_parameters(|all| all.truncate_to(MAX_DENIED_PARAMETER_BYTES));
         }
         self.add_fips_fields();
         let copies = self.owner_copies();
@@ -423,7 +443,8 @@ impl Event {
                 Self { user_identity, recipient_account_id: Some(AsText(owner)), ..self.clone() };
             copy.event_id = AsText(owner_event_id(self.event_id.0, owner));
             copy.resources.iter_mut().for_each(|all| all.retain(|one| one.account_id.0 == owner));
-            copy.additional_data_mut().keystead_certificate_uri = None;
+            let data = copy.additional_data_mut();
+            (data.keystead_certificate_uri, data.keystead_source_access_key) = (None, None);
             copy
         };
         owners.into_iter().map(copy_for).collect()

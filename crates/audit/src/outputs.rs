@@ -35,6 +35,10 @@ impl Outputs {
         store.log(log).append(lines, change).map_err(at(store.dir()))
     }
 
+    pub fn adopt(&self, log: LogName, lines: &[u8]) -> io::Result<()> {
+        self.store.iter().try_for_each(|store| store.log(log).adopt(lines).map_err(at(store.dir())))
+    }
+
     pub fn last_change(&self, log: LogName) -> Option<ChangeId> {
         self.store.as_ref()?.log(log).last_change()
     }

@@ -107,19 +107,30 @@ impl Parameters {
 }
 
 impl Parameters {
-    /// Limits the values to about `room` bytes of JSON in total. A value that does not fit in the
-    /// remaining room is replaced by its prefix, its length and its hash.
+    /// Limits the values to about `room` bytes of JSON in total. A value keeps its type. A text that
+    /// does not fit ends with its length and its hash. An object or a list keeps the items that fit,
+    /// and `keysteadTruncated` has its length and its hash.
     pub(crate) fn truncate_to(mut self, mut room: usize) -> Self {
         let (prefix_chars, kept_whole) =
             (PREFIX_CHARS.min(room / 32), MAX_TRUNCATED_BYTES.min(room / 4));
-        for (_, item) in &mut self.0 {
-            let length = item.json_len();
-            if length > room.max(kept_whole) {
-                *item = FieldValue::Text(item.truncated(prefix_chars).into());
+        let mut truncated = BTreeMap::new();
+        for (name, item) in &mut self.0 {
+            let length = match item {
+                FieldValue::Text(text) => json_len(text),
+                FieldValue::Json(value) => json_len(value),
+            };
+            match item {
+                _ if length <= room.max(kept_whole) => {}
+                FieldValue::Text(text) => shorten(text.to_mut(), prefix_chars),
+                FieldValue::Json(Value::String(text)) => shorten(text, prefix_chars),
+                FieldValue::Json(value) => {
+                    truncated.insert(name.to_string(), length_and_hash(&value.to_string()));
+                    keep_items_within(value, kept_whole);
+                }
             }
-            room = room.saturating_sub(length.min(room));
+            room = room.saturating_sub(length);
         }
-        self
+        self.map("keysteadTruncated", &truncated)
     }
 
     /// Removes the white space between the tokens of each policy, which does not change its meaning.
@@ -150,25 +161,28 @@ const PREFIX_CHARS: usize = 256;
 /// An upper bound for the size of a value after truncation. Values up to this size are kept whole.
 const MAX_TRUNCATED_BYTES: usize = 2048;
 
-impl FieldValue {
-    /// Returns the size of the value as JSON, in bytes.
-    fn json_len(&self) -> usize {
-        let mut counted = ByteCounter(0);
-        let written = match self {
-            Self::Text(text) => serde_json::to_writer(&mut counted, text),
-            Self::Json(value) => serde_json::to_writer(&mut counted, value),
-        };
-        written.map_or(0, |()| counted.0)
-    }
+/// Returns the size of a value as JSON, in bytes.
+fn json_len(value: &impl Serialize) -> usize {
+    let mut counted = ByteCounter(0);
+    serde_json::to_writer(&mut counted, value).map_or(0, |()| counted.0)
+}
 
-    fn truncated(&self, prefix_chars: usize) -> String {
-        let text = match self {
-            Self::Text(text) => text.to_string(),
-            Self::Json(value) => value.to_string(),
-        };
-        let start: String = text.chars().take(prefix_chars).collect();
-        let hash = keystead_types::lower_hex(&digest::sha256(text.as_bytes()));
-        format!("{start}... ({} bytes, SHA-256 {hash})", text.len())
+fn length_and_hash(text: &str) -> String {
+    let hash = keystead_types::lower_hex(&digest::sha256(text.as_bytes()));
+    format!("{} bytes, SHA-256 {hash}", text.len())
+}
+
+fn shorten(text: &mut String, prefix_chars: usize) {
+    let start: String = text.chars().take(prefix_chars).collect();
+    *text = format!("{start}... ({})", length_and_hash(text));
+}
+
+fn keep_items_within(value: &mut Value, mut room: usize) {
+    let mut fits = |bytes: usize| room.checked_sub(bytes + 1).map(|left| room = left).is_some();
+    match value {
+        Value::Object(fields) => fields.retain(|name, value| fits(json_len(&(name, value)))),
+        Value::Array(items) => items.retain(|item| fits(json_len(item))),
+        _ => {}
     }
 }
 

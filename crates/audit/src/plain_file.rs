@@ -1,5 +1,5 @@
 //! The plain audit file, for log shippers. Other programs may move, remove or truncate it at any
-//! time, and a full disk may leave its last line incomplete.
+//! time, and a crash may leave its last line incomplete.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -11,6 +11,9 @@ use keystead_audit_store::{ChangeId, is_of_earlier_release, last_change};
 use keystead_types::UnixMillis;
 
 use crate::io_error::at;
+
+pub const UNBOUNDED_FILE_WARNING: &str = "set audit.rotate_at, unless logrotate bounds audit.path: \
+    any caller can fill the disk with that file, and the node then stops answering";
 
 /// A rotated file is named `FILE.rotated-MILLISECONDS`. Only such files are ever deleted.
 const ROTATED: &str = ".rotated-";
@@ -59,7 +62,7 @@ impl PlainFile {
     }
 
     fn lock(&self) -> MutexGuard<'_, OpenFile> {
-        // Poisoning is harmless: a panic leaves at worst an incomplete line, as a full disk does.
+        // Poisoning is harmless: a panic leaves at worst an incomplete line, as a crash does.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,6 +100,10 @@ impl PlainFile {
     /// Returns the directory of the file, unless that is a pipe or a device.
     pub fn dir(&self) -> Option<&Path> {
         self.current.try_lock().map_or(true, |open| open.is_regular).then(|| self.parent())
+    }
+
+    pub fn is_unbounded(&self) -> bool {
+        self.rotation.is_none() && self.dir().is_some()
     }
 
     fn parent(&self) -> &Path {
@@ -162,6 +169,7 @@ impl OpenFile {
             ended = [b"\n", lines].concat();
             left = &ended;
         }
+        let all = left;
         while !left.is_empty() {
             match (&*self.file).write(left) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
@@ -171,8 +179,22 @@ impl OpenFile {
                     left = rest;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
+                Err(error) => {
+                    // If this fails too, the next write ends the line.
+                    let _ = self.remove_incomplete_line(&all[..all.len() - left.len()]);
+                    return Err(error);
+                }
             }
+        }
+        Ok(())
+    }
+
+    /// `written` is what a failed write has appended.
+    fn remove_incomplete_line(&mut self, written: &[u8]) -> io::Result<()> {
+        let incomplete = written.len() - memchr::memrchr(b'\n', written).map_or(0, |at| at + 1);
+        if self.is_regular && incomplete > 0 {
+            self.file.set_len(self.file.metadata()?.len().saturating_sub(incomplete as u64))?;
+            self.ends_mid_line = false;
         }
         Ok(())
     }

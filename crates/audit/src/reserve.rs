@@ -18,6 +18,8 @@ pub(crate) struct Reserve {
     capacity: usize,
     /// What the file has before its zeros.
     lines: Vec<u8>,
+    /// Whether the file had lines when the node started. Anyone may have written those.
+    pub has_found_lines: bool,
     /// How many read-only calls found no room.
     unrecorded_reads: u64,
 }
@@ -33,7 +35,7 @@ impl Reserve {
         let _ = file.write_all_at(&vec![0; missing as usize], lines.len() as u64);
         let capacity = file.metadata()?.len().min(MAX_BYTES) as usize;
         lines.truncate(memchr::memrchr(b'\n', &lines).map_or(0, |at| at + 1));
-        Ok(Self { file, capacity, lines, unrecorded_reads: 0 })
+        Ok(Self { file, capacity, has_found_lines: !lines.is_empty(), lines, unrecorded_reads: 0 })
     }
 
     pub fn has_room_for_change(&self) -> bool {
@@ -68,6 +70,7 @@ impl Reserve {
     pub fn clear(&mut self) -> io::Result<()> {
         self.file.write_all_at(&vec![0; self.lines.len()], 0)?;
         self.lines.clear();
+        self.has_found_lines = false;
         self.file.sync_data()
     }
 }

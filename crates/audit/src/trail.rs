@@ -13,6 +13,7 @@ use keystead_types::{NodeId, Region, UnixMillis};
 
 use crate::change::{change_id, changes_after};
 use crate::event::Event;
+use crate::gate::Gate;
 use crate::io_error::at;
 use crate::outputs::Outputs;
 use crate::plain_file::{PlainFile, Rotation};
@@ -27,6 +28,8 @@ const RESERVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct TrailOptions {
     pub region: Region,
+    /// The name of this member.
+    pub node: Option<Arc<str>>,
     /// The time of the events that the trail writes about itself.
     pub clock: fn() -> UnixMillis,
     pub store: Option<(PathBuf, Retention)>,
@@ -44,6 +47,7 @@ impl TrailOptions {
         Self {
             region,
             clock,
+            node: None,
             store: None,
             plain_file: None,
             rotation: None,
@@ -62,6 +66,8 @@ pub struct NotRecorded(Arc<str>);
 pub struct AuditTrail {
     shared: Arc<Shared>,
     recent: Option<Arc<RecentEvents>>,
+    node: Option<Arc<str>>,
+    pub gate: Gate,
 }
 
 impl AuditTrail {
@@ -89,7 +95,7 @@ impl AuditTrail {
             sync_error: Mutex::new(None),
         });
         writer::start(&shared)?;
-        Ok(Self { shared, recent })
+        Ok(Self { shared, recent, node: options.node, gate: Gate::default() })
     }
 
     pub fn store(&self) -> Option<&Store> {
@@ -105,6 +111,17 @@ impl AuditTrail {
         self.store().map(Store::dir).or_else(|| self.shared.outputs.plain_file.as_ref()?.dir())
     }
 
+    pub fn has_unbounded_file(&self) -> bool {
+        self.shared.outputs.plain_file.as_ref().is_some_and(PlainFile::is_unbounded)
+    }
+
+    /// Names this member in the event of a request that it takes.
+    pub fn add_node(&self, event: &mut Event) {
+        if let Some(node) = &self.node {
+            event.additional_data_mut().keystead_node = Some(AsText(node.clone()));
+        }
+    }
+
     async fn submit(&self, fill: impl FnOnce(&mut Batch)) -> Result<(), NotRecorded> {
         self.shared.queue.submit(fill).await.map_err(NotRecorded)
     }
@@ -114,9 +131,18 @@ impl AuditTrail {
         if event.is_unauthenticated() && !lock(&self.shared.strangers).admit(event) {
             return Ok(());
         }
-        let is_change = event.is_local_change();
+        if self.gate.is_holding() && !event.is_unauthenticated() {
+            Box::pin(self.gate.wait()).await;
+        }
+        let (is_change, mut is_refused) = (event.is_local_change(), false);
         let lines = event.finish_lines();
-        self.submit(move |batch| add_lines(batch, &lines, is_change)).await
+        // The queue is locked here, so no such record can follow the sync that ends a handover.
+        let add = |batch: &mut Batch| match self.gate.is_refusing() {
+            true => is_refused = true,
+            false => add_lines(batch, &lines, is_change),
+        };
+        self.submit(add).await?;
+        if is_refused { Err(leaving()) } else { Ok(()) }
     }
 
     /// Writes an event without waiting for the result.
@@ -155,16 +181,22 @@ impl AuditTrail {
         if reserve.map(|reserve| reserve.has_room_for_change()) == Some(true) {
             return Ok(());
         }
-        self.check().await
+        self.submit(|batch| batch.checks = true).await
     }
 
     /// Checks that the files can be written now.
     pub async fn check(&self) -> Result<(), NotRecorded> {
+        if self.gate.is_refusing() {
+            return Err(leaving());
+        }
         self.submit(|batch| batch.checks = true).await
     }
 
     /// Checks the files only if the last write failed.
     pub async fn check_after_failure(&self) -> Result<(), NotRecorded> {
+        if self.gate.is_refusing() {
+            return Err(leaving());
+        }
         if self.has_failed() { Box::pin(self.check()).await } else { Ok(()) }
     }
 
@@ -204,7 +236,8 @@ impl AuditTrail {
     pub async fn adopt(&self, lines: Vec<u8>) -> Result<(), NotRecorded> {
         self.submit(|batch| {
             batch.lines.extend(lines);
-            batch.syncs = true;
+            // The check opens a segment, which so gets the present time and not that of these lines.
+            (batch.checks, batch.syncs) = (true, true);
         })
         .await
     }
@@ -229,6 +262,10 @@ impl Drop for AuditTrail {
     fn drop(&mut self) {
         self.shared.queue.push(|batch| batch.is_last = true);
     }
+}
+
+fn leaving() -> NotRecorded {
+    NotRecorded("the node is being removed".into())
 }
 
 fn add_lines(batch: &mut Batch, lines: &[u8], is_change: bool) {

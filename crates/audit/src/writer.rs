@@ -219,6 +219,9 @@ impl Writer {
             let lines = Vec::from_iter(lines).concat();
             match log {
                 None => shared.outputs.append_plain(&lines)?,
+                Some(log) if reserve.as_ref().is_some_and(|reserve| reserve.has_found_lines) => {
+                    shared.outputs.adopt(log, &lines)?
+                }
                 Some(log) => shared.outputs.append(log, &lines, None)?,
             }
             *copied = reserved.len();

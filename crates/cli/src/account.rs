@@ -46,13 +46,13 @@ pub struct RevokeSessionsArguments {
     #[arg(long, value_name = "ID")]
     account: AccountId,
     /// User name.
-    #[arg(long, value_name = "NAME", conflicts_with = "role")]
+    #[arg(long, value_name = "NAME", group = "owner")]
     user: Option<String>,
     /// Role name; without --user or --role, the sessions of the root are revoked.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", group = "owner")]
     role: Option<String>,
-    /// Also revoke the sessions of roles that these sessions may have assumed.
-    #[arg(long, requires = "role")]
+    /// Also revoke the sessions of roles that this user or role may have assumed.
+    #[arg(long, requires = "owner")]
     chained: bool,
 }
 

@@ -32,7 +32,7 @@ use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
-use crate::{cluster_creation, cluster_time, recovery, repair, salvage, seal};
+use crate::{cluster_creation, cluster_time, member_removal, recovery, repair, salvage, seal};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -79,7 +79,7 @@ pub enum ClusterCommand {
     Status(ShowNodeArguments),
     /// Promote a learner to voter.
     Promote(MemberArguments),
-    /// Remove a member from the cluster.
+    /// Hand a member's audit trail to another, and remove it from the cluster.
     Remove(MemberArguments),
     /// Transfer leadership to the given member; without one, away from the node you ask.
     TransferLeader {
@@ -162,9 +162,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             Ok(())
         }
         ClusterCommand::Remove(MemberArguments { node, member }) => {
-            let request = proto::RemoveRequest { region, node: member };
-            node.connect().await?.api().remove(request).await.into_message()?;
-            Ok(())
+            member_removal::run(&node, &member).await
         }
         ClusterCommand::TransferLeader { node, member } => {
             let member = member.unwrap_or_default();

@@ -29,6 +29,7 @@ mod kubernetes;
 mod kubernetes_secrets;
 mod logging;
 mod login;
+mod member_removal;
 mod migrate;
 mod output;
 mod output_file;

@@ -106,7 +106,7 @@ pub fn print_recovery_notice(config: &Config, source: &RecoverySource, what: &st
         "Later revocations are lost: disabled keys, scheduled deletions, narrowed policies,",
         "revoked grants, deleted access keys and removed seals. Repeat them from the audit trails.",
         "All sessions end now. Keys that are pending deletion are kept for at least 7 days.",
-        "Searches no longer reach the audit directories of the other members. Keep a copy of each.",
+        "Copy the audit directories of the other members into `inherited`, or searches lack their records.",
     ];
     forgotten.into_iter().for_each(eprint_line);
     if view.audit().checkpoint_key().is_none()

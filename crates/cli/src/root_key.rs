@@ -116,6 +116,7 @@ async fn rotate(
     for node in answer?.untold {
         eprint_line(&format!("warning: node {node} was away; it may need `keystead unseal`"));
     }
+    eprint_line("Give your auditors the output of `keystead audit key` again.");
     eprint_line("Backups from before need a seal from before: keep it as long as you keep them.");
     print_line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))
 }

@@ -5,22 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use keystead_audit_api::{Filter, Followed, Request, Search, Searched, Status};
-use keystead_audit_store::{Page, Position, Query};
+use keystead_audit::UNBOUNDED_FILE_WARNING;
+use keystead_audit_api::{
+    Filter, Followed, Request, SECOND_VERSION, Search, Searched, Status, Wanted,
+};
+use keystead_audit_store::{Position, Proof, Query};
 use keystead_raft::MemberStatus;
 use keystead_types::{AccountId, NodeId};
 use serde::Serialize;
 
 use crate::filter;
 use crate::keys::{self, text};
-use crate::member::{Answer, Question, Reader};
+use crate::questions::{Answer, NO_ANSWER, NO_MEMBER, Question, Reader, UNEXPECTED_ANSWER};
 use crate::service::CloudTrail;
 
 /// More than a member waits and reads for one response.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(12);
 const MAX_LIMIT: usize = 5000;
+const MAX_ACCESS_KEYS: usize = 100;
 const MAX_OPERATIONS: usize = 100;
-const UNEXPECTED_ANSWER: &str = "it answered another question";
 
 impl CloudTrail {
     /// Answers a [`Request`] in JSON. For an account, it shows only what that may see.
@@ -34,6 +37,9 @@ impl CloudTrail {
                 _ if filter.operations.len() > MAX_OPERATIONS => {
                     Err(format!("a search can name at most {MAX_OPERATIONS} operations"))
                 }
+                _ if filter.access_key_ids.len() > MAX_ACCESS_KEYS => {
+                    Err(format!("a search can name at most {MAX_ACCESS_KEYS} access keys"))
+                }
                 Some(own) if filter.account.as_ref().is_some_and(|other| *other != own) => {
                     Err(format!("these credentials can search only the records of account {own}"))
                 }
@@ -41,11 +47,9 @@ impl CloudTrail {
             };
             let reader = if account.is_some() { Reader::Account } else { Reader::Operator };
             match request {
-                Request::Search(Search { filter, since, until, oldest_first, after, limit }) => {
-                    let conditions = filter::conditions(&restrict(filter)?, &self.region.view());
-                    let limit = limit.min(MAX_LIMIT);
-                    let query = Query { conditions, since, until, oldest_first, after, limit };
-                    to_json(&self.search(query, reader).await)
+                Request::Search(search) => {
+                    let search = Search { filter: restrict(search.filter)?, ..search };
+                    to_json(&self.search_or_count(search, reader).await)
                 }
                 Request::Follow { filter, positions } => {
                     to_json(&self.follow(&restrict(filter)?, positions, reader).await)
@@ -53,12 +57,13 @@ impl CloudTrail {
                 _ if account.is_some() => Err("only operators can do this".to_owned()),
                 Request::Status => to_json(&self.status()?),
                 Request::Verify { member, progress, checkpoints } => {
-                    let found = self.members().into_iter().find(|one| one.id.to_string() == member);
-                    let member = found.ok_or("the node is no member")?;
-                    match self.ask(&member, Question::Verify(progress, checkpoints)).await? {
-                        Answer::Report(report) => to_json(&report),
-                        _ => Err(UNEXPECTED_ANSWER.to_owned()),
-                    }
+                    self.verify(&member, Question::Verify(progress, checkpoints)).await
+                }
+                Request::VerifyInherited { member, trail, progress } => {
+                    self.verify(&member, Question::VerifyInherited(trail, progress)).await
+                }
+                Request::HandOver { member, step } => {
+                    to_json(&self.hand_over(&member, step).await?)
                 }
                 Request::Prove(event_id) => to_json(&self.prove(event_id).await?),
             }
@@ -73,18 +78,32 @@ impl CloudTrail {
         members
     }
 
-    async fn ask(
+    pub(crate) fn own_name(&self) -> Option<String> {
+        self.members()
+            .into_iter()
+            .find(|one| one.id == self.region.node().id())
+            .map(|one| one.member.name)
+    }
+
+    pub(crate) async fn ask(
         self: &Arc<Self>,
         member: &MemberStatus,
         question: Question,
     ) -> Result<Answer, String> {
-        let node = self.region.node();
-        if member.id == node.id() {
-            return self.answer(question).await;
+        if member.id == self.region.node().id() {
+            return Box::pin(self.answer(question)).await;
         }
-        let request = to_json(&question)?.into();
+        self.ask_other(member, question).await
+    }
+
+    pub(crate) async fn ask_other(
+        &self,
+        member: &MemberStatus,
+        question: Question,
+    ) -> Result<Answer, String> {
+        let (node, request) = (self.region.node(), to_json(&question)?.into());
         let response = node.call_member((member.id, &member.member), request, MEMBER_TIMEOUT).await;
-        let explain = |error| format!("no answer; it may be down or sealed: {error}");
+        let explain = |error| format!("{NO_ANSWER}: {error}");
         serde_json::from_slice(&response.map_err(explain)?).map_err(text)?
     }
 
@@ -98,7 +117,7 @@ impl CloudTrail {
             join_all(members.iter().map(|member| self.ask(member, question(member)))).await;
         let (mut answers, mut failures) = (Vec::new(), Vec::new());
         if members.is_empty() {
-            failures.push("this node is no member of a cluster yet".to_owned());
+            failures.push(NO_MEMBER.to_owned());
         }
         for (member, result) in members.into_iter().zip(results) {
             match result {
@@ -109,14 +128,30 @@ impl CloudTrail {
         (answers, failures)
     }
 
-    pub(crate) async fn search(self: &Arc<Self>, query: Query, reader: Reader) -> Searched {
-        let (answers, failures) = self.ask_all(|_| Question::Search(query.clone(), reader)).await;
-        let pages = answers.into_iter().filter_map(|(member, answer)| {
-            let Answer::Page(mut page) = answer else { return None };
-            page.gaps.iter_mut().for_each(|gap| gap.member.clone_from(&member.member.name));
-            Some(page)
-        });
-        Searched { page: Page::merge(&query, pages.collect()), failures }
+    async fn search_or_count(self: &Arc<Self>, search: Search, reader: Reader) -> Searched {
+        let Search { filter, since, until, oldest_first, after, limit, wanted, version } = search;
+        let (conditions, limit) =
+            (filter::conditions(&filter, &self.region.view()), limit.min(MAX_LIMIT));
+        let query = Query { conditions, since, until, oldest_first, after, limit };
+        let counts =
+            if wanted == Wanted::Counts { self.counts(&filter, query.span()).await } else { None };
+        let mut searched = match counts {
+            Some(counts) => counts,
+            None => self.search(query, reader, wanted).await,
+        };
+        searched
+            .page
+            .gaps
+            .retain(|gap| !gap.is_expired || since.is_some() || version >= SECOND_VERSION);
+        Searched { version: SECOND_VERSION, ..searched }
+    }
+
+    async fn verify(self: &Arc<Self>, member: &str, question: Question) -> Result<Vec<u8>, String> {
+        let found = self.members().into_iter().find(|one| one.id.to_string() == member);
+        match self.ask(&found.ok_or("the node is no member")?, question).await? {
+            Answer::Report(report) => to_json(&report),
+            _ => Err(UNEXPECTED_ANSWER.to_owned()),
+        }
     }
 
     async fn follow(
@@ -126,7 +161,9 @@ impl CloudTrail {
         reader: Reader,
     ) -> Followed {
         let conditions = filter::conditions(filter, &self.region.view());
-        let positions = positions.unwrap_or_default();
+        let (mut positions, members) = (positions.unwrap_or_default(), self.members());
+        // A client that sees other members than before searches for what it has missed.
+        positions.retain(|id, _| members.iter().any(|member| member.id.to_string() == *id));
         let question = |one: &MemberStatus| {
             Question::Follow(
                 conditions.clone(),
@@ -151,12 +188,14 @@ impl CloudTrail {
     async fn prove(self: &Arc<Self>, event_id: String) -> Result<String, String> {
         keys::verifier(&self.region.view())?;
         let (answers, failures) = self.ask_all(|_| Question::Prove(event_id.clone())).await;
-        let proof = answers.into_iter().find_map(|(_, answer)| match answer {
+        let proofs = answers.into_iter().filter_map(|(_, answer)| match answer {
             Answer::Proof(proof) => proof,
             _ => None,
         });
+        let proof =
+            proofs.min_by_key(|text| text.parse().is_ok_and(|proof: Proof| proof.is_adopted()));
         proof.ok_or_else(|| match failures.is_empty() {
-            true => "no member has a record with this event id".to_owned(),
+            true => "no member has a record with this event id; `keystead audit search --id` names the gaps".to_owned(),
             false => format!("no member could prove it; {}", failures.join("; ")),
         })
     }
@@ -166,10 +205,21 @@ impl CloudTrail {
         self.store().map_err(text)?;
         let members = self.members().into_iter().map(|one| (one.id.to_string(), one.member.name));
         let anchors = view.audit().anchors();
+        let mut trails = Vec::from_iter(
+            view.audit().trails().filter(|one| one.ended > 0 && !one.name.is_empty()),
+        );
+        trails.sort_by_key(|one| std::cmp::Reverse(one.ended));
         Ok(Status {
+            former_members: trails
+                .iter()
+                .map(|one| (NodeId(one.node_id).to_string(), one.name.clone()))
+                .collect(),
             verifier_key: keys::verifier(&view)?.to_string(),
             node: self.region.node().id().to_string(),
             members: members.collect(),
+            warnings: Vec::from_iter(
+                self.trail.has_unbounded_file().then(|| UNBOUNDED_FILE_WARNING.to_owned()),
+            ),
             checkpoints: anchors
                 .map(|one| (NodeId(one.node_id).to_string(), one.note.clone()))
                 .collect(),

@@ -1,6 +1,6 @@
 //! The keys with which a cluster signs checkpoints and digests. They are in the replicated state.
 
-use keystead_audit_store::{Signer, Verifier};
+use keystead_audit_store::Verifier;
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::material::KeyMaterial;
@@ -52,12 +52,9 @@ fn key_name(view: &View) -> Option<String> {
     Some(format!("keystead/{}/{}", view.region()?, view.cluster_id()?))
 }
 
-pub(crate) fn signer(view: &View, key: KeyMaterial) -> Option<Signer> {
-    Signer::new(&key_name(view)?, key)
-}
-
 pub(crate) fn verifier(view: &View) -> Result<Verifier, String> {
-    let verifier = || Verifier::new(&key_name(view)?, &view.audit().checkpoint_key()?.public);
+    let keys = view.audit().checkpoint_keys().map(|key| &key.public[..]);
+    let verifier = || Verifier::new(&key_name(view)?, keys);
     let too_early = "the cluster signs its audit trail once all members run version 0.3.0 or later";
     verifier().ok_or_else(|| too_early.to_owned())
 }

@@ -1,18 +1,29 @@
-//! The audit trail of a whole cluster: searches over all members, anchors, CloudTrail's API, and
-//! delivery to S3. The trail of one node is in the crates `audit` and `audit-store`.
+//! The audit trail of a whole cluster: searches over all members and their coverage, usage counts, anchors,
+//! handovers, CloudTrail's API, and delivery to S3.
+//! The trail of one node is in the crates `audit` and `audit-store`.
 #![forbid(unsafe_code)]
 
 mod account_view;
 mod anchoring;
 mod api;
+mod change_copies;
 mod cluster;
+mod counter;
+mod counting;
+mod coverage;
+mod delivered;
 mod delivery;
 mod filter;
+mod handover;
+mod incidents;
 mod keys;
 mod member;
+mod questions;
 mod release;
+mod search;
 mod service;
 mod upkeep;
+mod usage;
 
 pub use api::operation_of_target;
 pub use service::{CloudTrail, DeliveryOptions};

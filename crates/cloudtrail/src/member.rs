@@ -2,65 +2,30 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use keystead_audit::change_line;
+use keystead_audit::{RecentEvents, change_line};
 use keystead_audit_store::{
-    Field, LogName, Page, Position, Progress, Query, Record, Redaction, Report, Search, Term,
+    Field, Gap, Holdings, LogName, Page, Position, Progress, Query, Record, Report, Search, Term,
 };
 use keystead_raft::traits::NoAnswer;
-use serde::{Deserialize, Serialize};
+use keystead_types::UnixMillis;
 
-use crate::account_view::redact;
+use crate::coverage::Coverage;
 use crate::keys::{self, text};
+use crate::questions::{Answer, Lines, Question, Reader};
 use crate::service::CloudTrail;
 
 /// How long a member waits for its turn to read, and how long it then reads for one response.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(4);
 const READ_TIME: Duration = Duration::from_secs(3);
+const KEY_TIMEOUT: Duration = Duration::from_secs(3);
+const LISTING_TIME: Duration = Duration::from_millis(200);
 /// How many bytes of records one `Follow` looks at, and how many it returns.
 const MAX_FOLLOWED_BYTES: usize = 32 << 20;
 const MAX_RETURNED_BYTES: usize = 256 << 10;
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Question {
-    Search(Query, Reader),
-    Follow(Vec<Vec<Term>>, Option<Position>, Reader),
-    Verify(Progress, Vec<String>),
-    Prove(String),
-}
-
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) enum Reader {
-    Operator,
-    Account,
-}
-
-impl Reader {
-    fn redaction(self) -> Redaction {
-        match self {
-            Self::Operator => |line, _| Some(line),
-            Self::Account => redact,
-        }
-    }
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Answer {
-    Page(Page),
-    Lines(Lines),
-    Report(Report),
-    Proof(Option<String>),
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Lines {
-    pub lines: Vec<String>,
-    pub position: Position,
-    pub has_more: bool,
-    pub has_skipped: bool,
-}
 
 impl CloudTrail {
     pub(crate) fn answer_members(self: &Arc<Self>) {
@@ -79,28 +44,113 @@ impl CloudTrail {
     }
 
     pub(crate) async fn answer(self: &Arc<Self>, question: Question) -> Result<Answer, String> {
-        let turn = tokio::time::timeout(QUEUE_TIMEOUT, self.readers.clone().acquire_owned()).await;
-        let turn = turn.map_err(|_| "it is busy with other searches")?.map_err(text)?;
-        let this = self.clone();
-        let answering = tokio::task::spawn_blocking(move || {
-            let (_turn, deadline) = (turn, Instant::now() + READ_TIME);
-            match question {
-                Question::Search(query, reader) => {
-                    Ok(Answer::Page(this.search_own(query, reader, deadline)))
-                }
-                Question::Follow(conditions, from, reader) => {
-                    this.follow_own(conditions, from, reader).map(Answer::Lines)
-                }
-                Question::Verify(progress, kept) => {
-                    this.verify_own(progress, &kept, deadline).map(Answer::Report)
-                }
-                Question::Prove(event_id) => {
-                    let proof = this.store()?.prove(&event_id)?;
-                    Ok(Answer::Proof(proof.map(|proof| proof.to_string())))
-                }
+        if self.region.node().leader().is_some()
+            && self.trail.store().is_some_and(|store| store.verifier().is_none())
+        {
+            // A node that has just started checks its files when it gets its key.
+            let this = self.clone();
+            let _ = tokio::time::timeout(
+                KEY_TIMEOUT,
+                tokio::spawn(async move { this.start_signing().await }),
+            )
+            .await;
+        }
+        match question {
+            Question::Search(query, reader) => {
+                self.read(move |this, deadline| {
+                    Ok(Answer::Page(this.search_with_gaps(query, reader, deadline)))
+                })
+                .await
             }
+            Question::Find(query, reader) => {
+                // The holdings come second, so that they name what retention drops meanwhile.
+                self.read(move |this, deadline| {
+                    Ok(Answer::Found(this.search_own(query, reader, deadline), this.holdings()))
+                })
+                .await
+            }
+            Question::Follow(conditions, from, reader) => {
+                self.read(move |this, _| {
+                    this.follow_own(conditions, from, reader).map(Answer::Lines)
+                })
+                .await
+            }
+            Question::Verify(progress, kept) => {
+                self.read(move |this, deadline| {
+                    this.verify_own(None, progress, &kept, deadline).map(Answer::Report)
+                })
+                .await
+            }
+            Question::VerifyInherited(trail, progress) => {
+                self.read(move |this, deadline| {
+                    this.verify_own(Some(&trail), progress, &[], deadline).map(Answer::Report)
+                })
+                .await
+            }
+            Question::Prove(id) => {
+                self.read(move |this, _| {
+                    Ok(Answer::Proof(this.store()?.prove(&id)?.map(|proof| proof.to_string())))
+                })
+                .await
+            }
+            Question::Changes(numbers) => {
+                self.read(move |this, _| this.store()?.read_changes(numbers).map(Answer::Changes))
+                    .await
+            }
+            Question::Counts(key) => {
+                let holdings = self.store().map_err(text)?.holdings();
+                Ok(Answer::Counts(self.unreported_counts(key).await?, holdings))
+            }
+            Question::HandOver(question) => self.answer_handover(question).await,
+        }
+    }
+
+    /// Runs `work` when it is its turn to read the files, and gives it its deadline.
+    async fn read(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self, Instant) -> io::Result<Answer> + Send + 'static,
+    ) -> Result<Answer, String> {
+        let turn = tokio::time::timeout(QUEUE_TIMEOUT, self.readers.clone().acquire_owned()).await;
+        let (turn, this) =
+            (turn.map_err(|_| "it is busy with other searches")?.map_err(text)?, self.clone());
+        let answering = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            work(&this, Instant::now() + READ_TIME)
         });
         answering.await.map_err(text)?.map_err(text)
+    }
+
+    fn holdings(&self) -> Holdings {
+        if let Some(store) = self.trail.store() {
+            let has_unlisted_changes = !store.list_changes(Instant::now() + LISTING_TIME);
+            return Holdings { has_unlisted_changes, ..store.holdings() };
+        }
+        let recent =
+            self.trail.recent().map(RecentEvents::read).filter(|recent| recent.evicted_count > 0);
+        let first = recent.and_then(|recent| {
+            Record::parse(recent.lines.front()?)?.event_time.parse::<UnixMillis>().ok()
+        });
+        let gap = first.map(|time| {
+            Gap::expired(
+                LogName::Requests,
+                time.seconds() + 1,
+                "the node keeps only its latest records",
+            )
+        });
+        Holdings { has_unlisted_changes: true, gaps: Vec::from_iter(gap), ..Holdings::default() }
+    }
+
+    /// For a member of release 0.3.0, which takes every gap for a loss.
+    fn search_with_gaps(&self, query: Query, reader: Reader, deadline: Instant) -> Page {
+        let (view, members) = (self.region.view(), self.members());
+        let (mut page, mut coverage) =
+            (self.search_own(query, reader, deadline), Coverage::new(&view, &members));
+        if let Some(own) = members.iter().find(|one| one.id == self.region.node().id()) {
+            coverage.add(own, self.holdings());
+            let gaps = coverage.missing().into_iter().map(|one| one.gap);
+            page.gaps.extend(gaps.filter(|gap| gap.member == own.member.name && !gap.is_expired));
+        }
+        page
     }
 
     /// The Regions of an ephemeral node share their records.
@@ -167,6 +217,7 @@ impl CloudTrail {
 
     fn verify_own(
         &self,
+        inherited: Option<&str>,
         progress: Progress,
         kept: &[String],
         deadline: Instant,
@@ -176,9 +227,21 @@ impl CloudTrail {
         if store.verifier().is_none() {
             return Err(io::Error::other("it does not sign its trail yet; try again"));
         }
-        let own = self.anchors(&view).into_iter().filter(|anchor| store.answers_for(anchor));
-        let kept = kept.iter().filter_map(|note| verifier.open_checkpoint(note));
-        let anchors: Vec<_> = own.map(|anchor| anchor.checkpoint).chain(kept).collect();
-        store.verify((&verifier, &anchors), progress, deadline)
+        let anchors = self
+            .anchors(&view)
+            .into_iter()
+            .filter(|anchor| inherited.is_some() || store.answers_for(anchor));
+        let given = kept.iter().filter_map(|note| verifier.open_checkpoint(note));
+        let anchors: Vec<_> = anchors.map(|anchor| anchor.checkpoint).chain(given).collect();
+        let report = match inherited {
+            Some(trail) => {
+                store.verify_inherited(trail, (&verifier, &anchors), (progress, deadline))?
+            }
+            None => store.verify((&verifier, &anchors), progress, deadline)?,
+        };
+        // The operator may have given the checkpoints of another node.
+        self.has_seen_damage
+            .fetch_or(kept.is_empty() && !report.findings.is_empty(), Ordering::Relaxed);
+        Ok(report)
     }
 }

@@ -1,5 +1,5 @@
 //! The leader's work: it removes the records of changes from the replicated state once the members
-//! have them on disk.
+//! have them on disk, and ends the trails of former members.
 
 use keystead_audit::change_line;
 use keystead_state::proto::{self, command};
@@ -15,6 +15,22 @@ const ONE_SUFFICES_BYTES: usize = 128 << 20;
 const MAX_RECORDS_PER_COMMAND: u64 = 20_000;
 
 impl CloudTrail {
+    pub(crate) async fn end_trails(&self) -> Result<(), String> {
+        if !self.region.node().is_leader() {
+            return Ok(());
+        }
+        let (view, members) = (self.region.view(), self.members());
+        let writers =
+            view.audit().trails().filter(|trail| trail.ended == 0).map(|trail| trail.node_id);
+        let node_ids =
+            Vec::from_iter(writers.filter(|id| members.iter().all(|one| one.id.0 != *id)));
+        if node_ids.is_empty() {
+            return Ok(());
+        }
+        let end = command::Operation::EndTrails(proto::EndTrails { node_ids });
+        self.region.propose_system_checked(end).await.map_err(text)
+    }
+
     /// `adopted_through` is the last change that this process has written for another member.
     pub(crate) async fn release_changes(&self, adopted_through: &mut u64) -> Result<(), String> {
         let view = self.region.view();

@@ -2,15 +2,20 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use keystead_audit::AuditTrail;
 use keystead_audit_store::Store;
 use keystead_lifecycle::backup::S3Location;
+use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_types::AccountId;
 use tokio::sync::Semaphore;
+
+use crate::counter::Counters;
+use crate::delivered::Delivered;
 
 /// How many searches, proofs and verifications read this node's files at one time.
 const MAX_READERS: usize = 2;
@@ -21,6 +26,15 @@ pub struct DeliveryOptions {
     pub interval: Duration,
 }
 
+/// What a node tells the cluster about its trail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Serving,
+    /// It has closed its trail for a handover. If it is still a member at this time, it serves again.
+    Leaving(Instant),
+    Stopped,
+}
+
 pub struct CloudTrail {
     pub(crate) region: Arc<RegionServer>,
     pub(crate) trail: Arc<AuditTrail>,
@@ -28,6 +42,22 @@ pub struct CloudTrail {
     pub(crate) readers: Arc<Semaphore>,
     /// How many searches each account is running.
     pub(crate) searches: Mutex<HashMap<AccountId, usize>>,
+    /// When the node started, in seconds.
+    pub(crate) started: u64,
+    /// Held while the node reports its trail.
+    pub(crate) stage: tokio::sync::Mutex<Stage>,
+    /// Held while the store gets a key.
+    pub(crate) key_change: tokio::sync::Mutex<()>,
+    /// Held during a delivery.
+    pub(crate) delivering: tokio::sync::Mutex<()>,
+    pub(crate) delivered: Option<Delivered>,
+    pub(crate) counters: Arc<Mutex<Counters>>,
+    /// Whether this process has come across tampering that the store does not remember.
+    pub(crate) has_seen_damage: AtomicBool,
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl CloudTrail {
@@ -36,8 +66,20 @@ impl CloudTrail {
         trail: Arc<AuditTrail>,
         delivery: Option<DeliveryOptions>,
     ) -> Arc<Self> {
-        let (readers, searches) = (Arc::new(Semaphore::new(MAX_READERS)), Mutex::default());
-        Arc::new(Self { region, trail, delivery, readers, searches })
+        Arc::new(Self {
+            region,
+            trail,
+            delivered: delivery.as_ref().map(|options| Delivered::new(options.location.clone())),
+            delivery,
+            readers: Arc::new(Semaphore::new(MAX_READERS)),
+            searches: Mutex::default(),
+            started: clock::now().seconds(),
+            stage: Stage::Serving.into(),
+            key_change: ().into(),
+            delivering: ().into(),
+            counters: Arc::default(),
+            has_seen_damage: false.into(),
+        })
     }
 
     /// Runs `work` on a thread that may block.

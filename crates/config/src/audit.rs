@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_audit::Rotation;
+use keystead_audit::{Rotation, UNBOUNDED_FILE_WARNING};
 use keystead_lifecycle::backup::{CopyDestination, S3Location};
 use keystead_oidc::parse_secure_url;
 
@@ -41,15 +41,23 @@ impl AuditConfig {
         if let Some(dir) = &self.directory {
             return vec![dir.clone()];
         }
-        let is_file = |path: &&PathBuf| {
+        let beside = self.regular_file().map(|path| path.with_added_extension("d"));
+        beside.into_iter().chain([data_dir.join("audit")]).collect()
+    }
+
+    /// Returns the plain file, unless it is a pipe or a device.
+    fn regular_file(&self) -> Option<&Path> {
+        self.plain_file.as_deref().filter(|path| {
             let is_device = path.starts_with("/dev") && !path.starts_with("/dev/shm");
             !is_device
                 && !path.starts_with("/proc")
                 && !path.metadata().is_ok_and(|file| !file.is_file())
-        };
-        let beside =
-            self.plain_file.as_ref().filter(is_file).map(|path| path.with_added_extension("d"));
-        beside.into_iter().chain([data_dir.join("audit")]).collect()
+        })
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        (self.regular_file().is_some() && self.rotation.is_none())
+            .then(|| UNBOUNDED_FILE_WARNING.to_owned())
     }
 
     /// Returns the configured size limit on a file system of this size.

@@ -7,7 +7,8 @@ use anyhow::{Context, Result};
 use futures::future::BoxFuture;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
-use keystead_audit_api::{Request, Search, Searched};
+use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
+use keystead_audit_client::Transport;
 use keystead_aws_client::{Client, error_code};
 use keystead_review_api::{self as api, Operation};
 use serde_json::Value;
@@ -114,34 +115,42 @@ impl Backend {
         account.call("kms", &format!("TrentService.{operation}"), input, header).await
     }
 
-    /// Searches the audit records of the account.
-    pub(crate) async fn search(&self, mut search: Search) -> Result<Searched> {
-        let Some(account) = &self.account else {
-            search.filter.account = self.operator.as_ref().map(|operator| operator.account.clone());
-            return Ok(serde_json::from_value(
-                self.audit_as_operator(&Request::Search(search)).await?,
-            )?);
-        };
-        let target = format!(
-            "{}{}",
-            keystead_audit_api::TARGET_PREFIX,
-            keystead_audit_api::SEARCH_OPERATION
-        );
-        let input = serde_json::to_value(Request::Search(search))?;
-        Ok(serde_json::from_value(account.call("cloudtrail", &target, &input, None).await?)?)
+    pub(crate) async fn admin(&self) -> Result<(AdminClient, &OperatorAccess)> {
+        let operator = self.operator.as_ref().context("only operators can do this")?;
+        Ok(((operator.connect)().await?, operator))
     }
+}
 
-    pub(crate) async fn audit_as_operator(&self, request: &Request) -> Result<Value> {
-        let (mut admin, operator) = self.admin().await?;
+/// The audit records of the account that the console shows.
+pub(crate) struct AccountTrail<'a>(pub &'a Backend);
+
+/// The whole audit trail, for an operator.
+pub(crate) struct ClusterTrail<'a>(pub &'a Backend);
+
+impl Transport for AccountTrail<'_> {
+    async fn send(&mut self, request: &Request) -> Result<Value> {
+        if let Some(account) = &self.0.account {
+            let target = format!("{TARGET_PREFIX}{SEARCH_OPERATION}");
+            return account
+                .call("cloudtrail", &target, &serde_json::to_value(request)?, None)
+                .await;
+        }
+        let mut request = request.clone();
+        if let Request::Search(search) = &mut request {
+            search.filter.account =
+                self.0.operator.as_ref().map(|operator| operator.account.clone());
+        }
+        ClusterTrail(self.0).send(&request).await
+    }
+}
+
+impl Transport for ClusterTrail<'_> {
+    async fn send(&mut self, request: &Request) -> Result<Value> {
+        let (mut admin, operator) = self.0.admin().await?;
         let request = proto::AuditRequest {
             region: operator.region.clone(),
             json: serde_json::to_vec(request)?,
         };
         Ok(serde_json::from_slice(&admin.api().audit(request).await.into_message()?.json)?)
-    }
-
-    pub(crate) async fn admin(&self) -> Result<(AdminClient, &OperatorAccess)> {
-        let operator = self.operator.as_ref().context("only operators can do this")?;
-        Ok(((operator.connect)().await?, operator))
     }
 }

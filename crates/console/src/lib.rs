@@ -13,6 +13,7 @@ mod plot;
 mod policy_edit;
 pub mod preview;
 mod problem;
+mod record;
 mod server;
 mod text;
 mod usage;

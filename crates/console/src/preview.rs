@@ -89,13 +89,10 @@ impl Preview {
                 "Recent callers are not marked: that needs cloudtrail:LookupEvents.".to_owned(),
             );
         } else if !changes.is_empty() {
-            let mut principals: Vec<_> = changes.iter().map(who).collect();
-            principals.dedup();
-            let read = Usage::read(backend, key_arn, &principals).await;
-            let reasons = read.as_ref().map_or_else(
-                |error| vec![format!("{error:#}")],
-                |usage| Vec::from_iter(usage.warnings.clone()),
-            );
+            let read = Usage::read(backend, key_arn).await;
+            let reasons = read
+                .as_ref()
+                .map_or_else(|error| vec![format!("{error:#}")], |usage| usage.warnings.clone());
             warnings.extend(
                 reasons
                     .iter()

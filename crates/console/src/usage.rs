@@ -1,40 +1,40 @@
-//! Who used a key in the last 30 days, by the audit trail.
+//! Who used a key in the last 30 days, and who only before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use keystead_audit_api::{Filter, Search, Searched};
+use keystead_audit_api::{self as api, Filter, Search};
+use keystead_audit_client::{Coverage, KeyUsage, UsageQuery, key_usage, next_page};
+use keystead_audit_store::{Caller, Count, DAY_SECONDS};
 use keystead_aws_client::now;
 use keystead_review_api::PrincipalKind;
-use keystead_types::{CryptographicOperation, UnixMillis};
-use serde_json::Value;
 
-use crate::backend::Backend;
-use crate::form::link;
+use crate::backend::{AccountTrail, Backend};
 use crate::plot::Plot;
+use crate::record::explanation_link;
 use crate::text::{DAY_MS, Time};
 
 const DAYS: u64 = 30;
-/// A busy key has too many records to read. The others are only searched for certain principals.
-const MAX_RECORDS: usize = 5000;
-const MAX_PAGES: usize = 10;
-const MAX_PROBES: usize = 25;
+/// Each link to the explanation of a denial needs a search for its record.
+const MAX_EXPLAINED_DENIALS: usize = 10;
+/// Stands for the callers for whose names the counts had no room.
+const OTHERS: &str = "other callers";
 
 #[derive(Default)]
 pub(crate) struct Usage {
     callers: BTreeMap<String, CallerUse>,
     /// The last use by each session, by its ARN.
     sessions: BTreeMap<String, u64>,
+    /// Whether some sessions count only for their role.
+    has_unnamed_sessions: bool,
     /// The last use by an account that does not own the key.
     foreign_use: Option<u64>,
-    /// The uses and the failures of each day, by days since the epoch.
-    days: BTreeMap<u64, (u32, u32)>,
-    /// If older records were not read: the time of the oldest that was.
-    pub counted_since: Option<u64>,
-    /// The principals of which the older records have no use either.
-    probed: BTreeSet<String>,
-    /// Why records may be missing.
-    pub warnings: BTreeSet<String>,
+    days: BTreeMap<u64, [u64; 2]>,
+    /// Why uses may be missing.
+    pub warnings: Vec<String>,
+    /// Those whose last use is longer ago, and why some of them may be missing.
+    pub earlier_callers: Vec<CallerUse>,
+    pub earlier_warnings: Vec<String>,
 }
 
 #[derive(Default, Clone)]
@@ -65,13 +65,11 @@ pub(crate) struct Who<'a> {
 }
 
 impl Who<'_> {
-    /// Returns its name among the callers, and the text by which a search finds it. Of a foreign
-    /// caller, the trail has only the account.
-    fn in_trail(self) -> (String, String) {
-        let account = account_of(self.name);
+    /// Returns its name among the callers. Of a foreign caller, the trail has only the account.
+    fn in_trail(self) -> String {
         match self.kind {
-            PrincipalKind::Foreign => (format!("arn:aws:iam::{account}:root"), account.to_owned()),
-            _ => (self.name.to_owned(), self.name.to_owned()),
+            PrincipalKind::Foreign => format!("arn:aws:iam::{}:root", account_of(self.name)),
+            _ => self.name.to_owned(),
         }
     }
 }
@@ -81,90 +79,93 @@ fn account_of(arn: &str) -> &str {
 }
 
 impl Usage {
-    /// `expected` are the principals of which the caller wants to know whether they used the key.
-    pub async fn read(backend: &Backend, key_arn: &str, expected: &[Who<'_>]) -> Result<Self> {
-        let operations = CryptographicOperation::ALL.iter().map(ToString::to_string).collect();
-        let filter = Filter { key: Some(key_arn.to_owned()), operations, ..Filter::default() };
-        let since = Some(now().0.saturating_sub(DAYS * DAY_MS) / 1000);
-        let mut search = Search { filter, since, limit: MAX_RECORDS, ..Search::default() };
-        let (mut usage, mut oldest) = (Self::default(), now().0);
-        for _ in 0..MAX_PAGES {
-            let searched = backend.search(search.clone()).await?;
-            usage.warnings.extend(warnings(&searched));
-            let times =
-                searched.page.records.iter().filter_map(|found| usage.add(&found.line, key_arn));
-            oldest = times.fold(oldest, u64::min);
-            (search.after, search.limit) =
-                (searched.page.next, search.limit.saturating_sub(searched.page.records.len()));
-            if search.after.is_none() || search.limit == 0 {
-                break;
-            }
-        }
-        usage.counted_since = search.after.map(|_| oldest);
-        let is_unseen =
-            |who: &&Who<'_>| who.kind != PrincipalKind::Anyone && usage.last_use(**who).is_none();
-        let unseen: Vec<_> = expected.iter().filter(is_unseen).take(MAX_PROBES).collect();
-        for (name, text) in
-            unseen.into_iter().filter(|_| search.after.is_some()).map(|who| who.in_trail())
-        {
-            let filter = Filter {
-                principal: Some(text),
-                result: Some("Success".to_owned()),
-                ..search.filter.clone()
-            };
-            let searched = backend.search(Search { filter, limit: 1, ..search.clone() }).await?;
-            usage.warnings.extend(warnings(&searched));
-            match searched
-                .page
-                .records
-                .first()
-                .and_then(|found| serde_json::from_str(&found.line).ok())
-            {
-                Some(record) => _ = usage.note_use(&record, key_arn),
-                None if searched.page.next.is_none() => _ = usage.probed.insert(name),
-                None => {}
-            }
-        }
+    pub async fn read(backend: &Backend, key_arn: &str) -> Result<Self> {
+        let (trail, start) =
+            (&mut AccountTrail(backend), (now().0 / DAY_MS).saturating_sub(DAYS) * DAY_SECONDS);
+        let recent =
+            key_usage(trail, &UsageQuery { since: Some(start), ..UsageQuery::quick(key_arn) })
+                .await?;
+        let before =
+            UsageQuery { until: Some(start.saturating_sub(1)), ..UsageQuery::quick(key_arn) };
+        let earlier = Self::new(&key_usage(trail, &before).await?, key_arn);
+        let mut usage = Self::new(&recent, key_arn);
+        let has_stopped = |one: &&CallerUse| {
+            one.uses > 0 && usage.callers.get(&one.principal).is_none_or(|since| since.uses == 0)
+        };
+        usage.earlier_callers =
+            earlier.callers().into_iter().filter(has_stopped).cloned().collect();
+        usage.earlier_warnings =
+            earlier.warnings.into_iter().filter(|one| !usage.warnings.contains(one)).collect();
+        usage.link_denials(trail, &recent, key_arn).await?;
         Ok(usage)
     }
 
-    /// Counts a record, and returns its time. The newest come first.
-    fn add(&mut self, line: &str, key_arn: &str) -> Option<u64> {
-        let record: Value = serde_json::from_str(line).ok()?;
-        let (time, error) = (time_of(&record)?, record["errorCode"].as_str());
-        if error == Some("DryRunOperationException") {
-            return Some(time);
+    fn new(found: &KeyUsage, key_arn: &str) -> Self {
+        let mut usage = Self {
+            days: found.usage.days.clone(),
+            warnings: found.coverage.sentences(),
+            ..Self::default()
+        };
+        for (caller, count) in latest_first(found) {
+            if caller.error.is_empty() {
+                usage.add_uses(caller, count, key_arn);
+            } else if caller.error != api::Usage::DRY_RUN {
+                let known = usage.caller(principal_of(caller));
+                known.failures += count.calls;
+                known.last_error.get_or_insert_with(|| caller.error.clone());
+            }
         }
-        let day = self.days.entry(time / DAY_MS).or_default();
-        *(if error.is_none() { &mut day.0 } else { &mut day.1 }) += 1;
-        if let Some(error) = error {
-            let caller = self.caller(principal_of(&record));
-            caller.failures += 1;
-            caller.last_error.get_or_insert_with(|| error.to_owned());
-            caller.denial =
-                caller.denial.take().or_else(|| explanation_link(&record, Some(key_arn)));
-        } else {
-            self.note_use(&record, key_arn).uses += 1;
-        }
-        Some(time)
+        usage
     }
 
-    fn note_use(&mut self, record: &Value, key_arn: &str) -> &mut CallerUse {
-        let (principal, time) = (principal_of(record), time_of(record));
-        if let Some((arn, time)) = record["userIdentity"]["arn"]
-            .as_str()
-            .filter(|arn| arn.starts_with("arn:aws:sts:"))
-            .zip(time)
-        {
-            self.sessions.entry(arn.to_owned()).or_insert(time);
+    fn add_uses(&mut self, caller: &Caller, count: &Count, key_arn: &str) {
+        let (principal, time) = (principal_of(caller), count.last * 1000);
+        self.has_unnamed_sessions |= caller.principal == caller.session_of;
+        if caller.principal.starts_with("arn:aws:sts:") {
+            self.sessions.entry(caller.principal.clone()).or_insert(time);
         }
         if ![account_of(key_arn), ""].contains(&account_of(&principal)) {
-            self.foreign_use = self.foreign_use.max(time);
+            self.foreign_use.get_or_insert(time);
         }
-        let caller = self.caller(principal);
-        caller.last_use = caller.last_use.max(time);
-        caller.operations.extend(record["eventName"].as_str().map(str::to_owned));
-        caller
+        let known = self.caller(principal);
+        known.uses += count.calls;
+        known.last_use.get_or_insert(time);
+        known.operations.insert(caller.operation.clone());
+    }
+
+    /// Finds the latest denial of each caller, in the second that its count names.
+    async fn link_denials(
+        &mut self,
+        trail: &mut AccountTrail<'_>,
+        found: &KeyUsage,
+        key_arn: &str,
+    ) -> Result<()> {
+        let (mut denials, mut seen) = (latest_first(found), BTreeSet::new());
+        denials.retain(|(caller, _)| {
+            caller.error == "AccessDenied" && seen.insert(principal_of(caller))
+        });
+        for (caller, count) in denials.into_iter().take(MAX_EXPLAINED_DENIALS) {
+            let filter = Filter {
+                key: Some(key_arn.to_owned()),
+                principal: Some(caller.principal.clone()),
+                operations: vec![caller.operation.clone()],
+                result: Some(caller.error.clone()),
+                ..Filter::default()
+            };
+            let mut search = Search {
+                filter,
+                since: Some(count.last),
+                until: Some(count.last),
+                limit: 1,
+                ..Search::default()
+            };
+            let page = next_page(trail, &mut search, &mut Coverage::default()).await?.page;
+            let record =
+                page.records.first().and_then(|found| serde_json::from_str(&found.line).ok());
+            self.caller(principal_of(caller)).denial =
+                record.and_then(|record| explanation_link(&record, Some(key_arn)));
+        }
+        Ok(())
     }
 
     fn caller(&mut self, principal: String) -> &mut CallerUse {
@@ -177,17 +178,18 @@ impl Usage {
         let time = match who.kind {
             PrincipalKind::Anyone => self.foreign_use,
             PrincipalKind::Session => self.sessions.get(who.name).copied(),
-            _ => self.callers.get(&who.in_trail().0)?.last_use,
+            _ => self.callers.get(&who.in_trail())?.last_use,
         };
         // Records have whole seconds.
         time.filter(|time| time / 1000 >= who.created / 1000)
     }
 
     pub fn by(&self, who: Who<'_>) -> Use {
-        let is_searched = self.counted_since.is_none() || self.probed.contains(&who.in_trail().0);
+        let may_be_unnamed = self.callers.contains_key(OTHERS)
+            || (who.kind == PrincipalKind::Session && self.has_unnamed_sessions);
         match self.last_use(who) {
             Some(time) => Use::At(time),
-            None if is_searched
+            None if !may_be_unnamed
                 && self.warnings.is_empty()
                 && who.kind != PrincipalKind::Anyone =>
             {
@@ -207,8 +209,8 @@ impl Usage {
     pub fn plot(&self) -> Plot {
         let today = now().0 / DAY_MS;
         let point = |day: u64| {
-            let (uses, failures) = self.days.get(&day).copied().unwrap_or_default();
-            ((day * DAY_MS).day(), f64::from(uses), f64::from(failures))
+            let [uses, failures] = self.days.get(&day).copied().unwrap_or_default();
+            ((day * DAY_MS).day(), uses as f64, failures as f64)
         };
         Plot::new(
             "Calls per day",
@@ -218,91 +220,20 @@ impl Usage {
     }
 }
 
-/// Returns the reasons why a page of records may lack some.
-pub(crate) fn warnings(searched: &Searched) -> impl Iterator<Item = String> {
-    let gaps = searched
-        .page
-        .gaps
-        .iter()
-        .map(|gap| format!("member {} lacks records: {}", gap.member, gap.cause));
-    searched.failures.iter().cloned().chain(gaps)
+fn latest_first(found: &KeyUsage) -> Vec<(&Caller, &Count)> {
+    let mut counts = Vec::from_iter(&found.usage.callers);
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(count.last));
+    counts
 }
 
-pub(crate) fn time_of(record: &Value) -> Option<u64> {
-    Some(record["eventTime"].as_str()?.parse::<UnixMillis>().ok()?.0)
-}
-
-/// Returns the caller of a record as policies name it. A session stands for its role.
-pub(crate) fn principal_of(record: &Value) -> String {
-    let identity = &record["userIdentity"];
-    let role = identity["sessionContext"]["sessionIssuer"]["arn"]
-        .as_str()
-        .filter(|_| identity["type"] == "AssumedRole");
-    let name =
-        role.or(identity["arn"].as_str()).or(identity["invokedBy"].as_str()).map(str::to_owned);
-    let account =
-        || identity["accountId"].as_str().map(|account| format!("arn:aws:iam::{account}:root"));
-    name.or_else(account)
-        .unwrap_or_else(|| identity["type"].as_str().unwrap_or("unknown").to_owned())
-}
-
-/// Returns the key that a record is about.
-pub(crate) fn key_of(record: &Value) -> Option<&str> {
-    let resources = record["resources"].as_array().into_iter().flatten();
-    let mut arns = resources.filter_map(|resource| resource["ARN"].as_str());
-    arns.find(|arn| arn.starts_with("arn:aws:kms:") && arn.contains(":key/"))
-        .or(record["requestParameters"]["keyId"].as_str())
-}
-
-/// For the denial of an action on a key: returns a link that asks the same question again.
-pub(crate) fn explanation_link(record: &Value, key: Option<&str>) -> Option<String> {
-    if record["errorCode"] != "AccessDenied" || record["eventSource"] != "kms.amazonaws.com" {
-        return None;
+/// Returns the caller as policies name it. A role's session stands for the role, and a foreign caller for
+/// its account.
+fn principal_of(caller: &Caller) -> String {
+    match caller {
+        Caller { session_of, .. } if session_of.contains(":role/") => session_of.clone(),
+        Caller { principal, .. } if principal.starts_with("arn:") => principal.clone(),
+        Caller { via, .. } if !via.is_empty() => via.clone(),
+        Caller { account, .. } if !account.is_empty() => format!("arn:aws:iam::{account}:root"),
+        _ => OTHERS.to_owned(),
     }
-    // ReEncrypt has two actions. The message names the one that was denied.
-    let named = record["errorMessage"]
-        .as_str()
-        .and_then(|text| text.split(' ').find(|word| word.starts_with("kms:")));
-    let action = named
-        .map(str::to_owned)
-        .or_else(|| Some(format!("kms:{}", record["eventName"].as_str()?)))?;
-    let pairs = record["requestParameters"]["encryptionContext"].as_object().into_iter().flatten();
-    let mut context: Vec<_> = pairs
-        .map(|(name, value)| {
-            format!("kms:EncryptionContext:{name}={}", value.as_str().unwrap_or_default())
-        })
-        .collect();
-    let address =
-        record["sourceIPAddress"].as_str().filter(|text| text.parse::<std::net::IpAddr>().is_ok());
-    context.extend(address.map(|address| format!("aws:SourceIp={address}")));
-    let (identity, requested) =
-        (&record["userIdentity"], record["requestParameters"]["keyId"].as_str());
-    let others = [
-        ("kms:RequestAlias", requested.and_then(|name| name.get(name.find("alias/")?..))),
-        (
-            "kms:EncryptionAlgorithm",
-            record["requestParameters"]["encryptionAlgorithm"]
-                .as_str()
-                .filter(|name| *name != "SYMMETRIC_DEFAULT"),
-        ),
-        ("kms:SigningAlgorithm", record["requestParameters"]["signingAlgorithm"].as_str()),
-        (
-            "aws:userid",
-            identity["principalId"].as_str().filter(|_| identity["type"] == "AssumedRole"),
-        ),
-        ("aws:SourceIdentity", identity["sessionContext"]["sourceIdentity"].as_str()),
-        (
-            "aws:SecureTransport",
-            Some(if record["tlsDetails"].is_null() { "false" } else { "true" }),
-        ),
-    ];
-    context
-        .extend(others.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))));
-    let fields = [
-        ("id", key.or(key_of(record))?),
-        ("principal", &principal_of(record)),
-        ("action", &action),
-        ("context", &context.join("\n")),
-    ];
-    Some(link("explain", &fields))
 }

@@ -124,6 +124,8 @@ pub(crate) async fn authorise<'a>(
         )?
     };
     event.is_authorised = true;
+    let grants = call.resources.iter().filter_map(|resource| resource.authorising_grant.as_ref());
+    event.additional_data_mut().keystead_grants = grants.map(ToString::to_string).collect();
     create_missing_managed_keys(call, plan.dry_run, event).await?;
     Ok((admitted, unsafe_use))
 }

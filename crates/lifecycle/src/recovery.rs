@@ -80,6 +80,8 @@ pub struct RecoverySource {
     /// The known addresses of the other members.
     other_member_addresses: Vec<String>,
     doubts: offline::Doubts,
+    /// Whether the state is from a backup or an archive, and not from a member's disk.
+    is_restored: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,6 +148,7 @@ impl RecoverySource {
             keyring,
             other_member_addresses: others,
             doubts: found.doubts,
+            is_restored: false,
         })
     }
 
@@ -162,6 +165,7 @@ impl RecoverySource {
             keyring: Arc::new(keyring),
             other_member_addresses: Vec::new(),
             doubts: offline::Doubts::default(),
+            is_restored: true,
         })
     }
 
@@ -186,6 +190,7 @@ impl RecoverySource {
             keyring: Arc::new(keyring),
             other_member_addresses: Vec::new(),
             doubts: offline::Doubts::default(),
+            is_restored: true,
         })
     }
 
@@ -314,6 +319,7 @@ impl RecoverySource {
         let added = added.collect::<Result<Vec<WrappedRootKey>, _>>()?;
         let begin = proto::BeginIncarnation {
             incarnation: incarnation.0,
+            backup_time_ms: if self.is_restored { self.view.clock().0 } else { 0 },
             add_seals: added.into_iter().map(Into::into).collect(),
         };
         apply_new_incarnation(&mut self.view, begin, clock::now(), audit)

@@ -38,6 +38,7 @@ pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     };
     let opened = AuditTrail::open(TrailOptions {
         store: Some((dir, retention)),
+        node: Some(config.name.as_str().into()),
         plain_file: audit.plain_file.clone(),
         rotation: audit.rotation,
         syncs_before_reply: audit.syncs_before_reply,

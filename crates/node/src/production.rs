@@ -100,6 +100,7 @@ async fn run_node(
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
     let StartedNode { region, peer_listener_task: peers, region_listener } = started;
     region.hold_reads_for_witness();
+    audit.gate.hold();
     let regions = vec![region.clone()];
     readiness.mark_started(regions.clone());
     tracing::info!(

@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use keystead_crypto::{constant_time_eq, random};
+use keystead_state::TRAILS_VERSION;
 use keystead_state::proto::{self, command};
 use keystead_types::{AccessKeyId, AccountId, ServiceName};
 
@@ -91,8 +92,11 @@ pub async fn set_suspended(
 /// The identity whose sessions are revoked.
 pub enum SessionOwner {
     Root,
-    /// A user, by name.
-    User(String),
+    /// With `chained`, also the role sessions that the user's access keys began.
+    User {
+        name: String,
+        chained: bool,
+    },
     /// A role, by name.
     Role(String),
 }
@@ -110,11 +114,12 @@ pub async fn revoke_sessions(
     let mut command = proto::RevokeSessions { account: account.number(), ..Default::default() };
     match owner {
         SessionOwner::Root => {}
-        SessionOwner::User(name) => {
+        SessionOwner::User { name, chained } => {
             if name.parse().ok().and_then(|name| view.user_named(account, &name)).is_none() {
                 return Err(RegionError::UserNotFound(name, account));
             }
             command.user = name;
+            command.chained = chained && view.cluster_version() >= TRAILS_VERSION;
         }
         SessionOwner::Role(name) => {
             if name.parse().ok().and_then(|name| view.role_named(account, &name)).is_none() {

@@ -20,6 +20,10 @@ pub fn describe_all() {
 }
 
 fn describe_audit() {
+    describe_gauge!(
+        "keystead_audit_damaged",
+        "1 if the node has found files of its audit trail that are not as it wrote them, else 0."
+    );
     describe_gauge!("keystead_audit_failing", "1 while the audit trail cannot be written, else 0.");
     describe_gauge!("keystead_audit_bytes", Unit::Bytes, "Size of the audit trail's directory.");
     describe_gauge!("keystead_audit_max_bytes", Unit::Bytes, "Its limit, `audit.max_size`.");

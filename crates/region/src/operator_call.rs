@@ -32,6 +32,7 @@ impl OperatorCall {
         if event.read_only != Some(true) {
             trail.check_for_operator().await?;
         }
+        trail.add_node(&mut event);
         event.aws_region = region.as_ref().map(|region| AsText(region.name().clone()));
         Ok(Self { trail, region, record: Arc::new(ChangeRecord::new(event)), is_finished: false })
     }

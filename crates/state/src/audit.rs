@@ -5,7 +5,14 @@ use std::sync::Arc;
 use keystead_types::NodeId;
 use rpds::RedBlackTreeMapSync;
 
-use crate::proto::{AnchorRecord, AuditKey, AuditRecord, ChangeRecord};
+use crate::proto::{
+    AnchorRecord, AuditKey, AuditRecord, ChangeRecord, DeliveryRecord, IncarnationStart,
+    TrailRecord,
+};
+use crate::usage::UsageCounts;
+
+/// Begins the origin of a trail that stands for whichever members served after a backup was made.
+pub const RESTORE_ORIGIN: &str = "restore/";
 
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
@@ -13,6 +20,9 @@ pub struct Audit {
     pub(crate) changes: RedBlackTreeMapSync<u64, Arc<ChangeRecord>>,
     pub(crate) change_bytes: usize,
     pub(crate) anchors: RedBlackTreeMapSync<String, Arc<AnchorRecord>>,
+    pub(crate) trails: RedBlackTreeMapSync<String, Arc<TrailRecord>>,
+    pub(crate) deliveries: RedBlackTreeMapSync<String, Arc<DeliveryRecord>>,
+    pub(crate) usage: UsageCounts,
 }
 
 impl Audit {
@@ -22,6 +32,18 @@ impl Audit {
 
     pub fn digest_key(&self) -> Option<&AuditKey> {
         self.record.as_ref()?.digest_key.as_ref()
+    }
+
+    /// Returns every key that has signed checkpoints, the newest first.
+    pub fn checkpoint_keys(&self) -> impl Iterator<Item = &AuditKey> {
+        let retired = self.record.iter().flat_map(|one| one.retired_checkpoint_keys.iter().rev());
+        self.checkpoint_key().into_iter().chain(retired)
+    }
+
+    /// Returns every key that has signed digests, the newest first.
+    pub fn digest_keys(&self) -> impl Iterator<Item = &AuditKey> {
+        let retired = self.record.iter().flat_map(|one| one.retired_digest_keys.iter().rev());
+        self.digest_key().into_iter().chain(retired)
     }
 
     /// Returns the records of changes that wait and have a greater number, in order.
@@ -50,5 +72,35 @@ impl Audit {
 
     pub fn anchors(&self) -> impl Iterator<Item = &AnchorRecord> {
         self.anchors.values().map(Arc::as_ref)
+    }
+
+    pub fn trails(&self) -> impl Iterator<Item = &TrailRecord> {
+        self.trails.values().map(Arc::as_ref)
+    }
+
+    pub fn trail(&self, origin: &str) -> Option<&TrailRecord> {
+        self.trails.get(origin).map(Arc::as_ref)
+    }
+
+    /// Returns since when members report their trails, or 0 unless the cluster was upgraded to that.
+    pub fn trails_since(&self) -> u64 {
+        self.record.as_ref().map_or(0, |record| record.trails_since)
+    }
+
+    /// Returns when the last trail ended that is no longer listed, or 0.
+    pub fn trails_forgotten_until(&self) -> u64 {
+        self.record.as_ref().map_or(0, |record| record.trails_forgotten_until)
+    }
+
+    pub fn incarnations(&self) -> &[IncarnationStart] {
+        self.record.as_ref().map_or(&[], |record| &record.incarnations)
+    }
+
+    pub fn delivery(&self, origin: &str) -> Option<&DeliveryRecord> {
+        self.deliveries.get(origin).map(Arc::as_ref)
+    }
+
+    pub fn usage(&self) -> &UsageCounts {
+        &self.usage
     }
 }

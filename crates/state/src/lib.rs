@@ -35,6 +35,7 @@ pub mod salvage;
 mod stored;
 mod strict_archive;
 mod transition;
+mod usage;
 mod view;
 /// Commands, outcomes and stored records, generated from `proto/keystead/state/v1`.
 #[allow(clippy::all, clippy::pedantic)]
@@ -45,9 +46,9 @@ pub mod proto {
 pub use apply::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
     IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
-    UnknownCommand, apply, required_version,
+    TRAILS_VERSION, UnknownCommand, apply, required_version,
 };
-pub use audit::Audit;
+pub use audit::{Audit, RESTORE_ORIGIN};
 pub use differences::Difference;
 pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
@@ -67,6 +68,7 @@ pub use records::UnreadableState;
 pub use revocations::Revocation;
 pub use rows::{ROW_TAGS, RowChange};
 pub use strict_archive::{StrictArchive, UnarchivedMaterial};
+pub use usage::UsageCounts;
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 
 /// Limits that depend on stored data, so that only the state machine can enforce them.

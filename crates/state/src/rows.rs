@@ -51,6 +51,9 @@ pub(crate) const CHANGE_RECORD: u8 = 0x31;
 pub(crate) const ANCHOR: u8 = 0x32;
 pub(crate) const STRICT_ARCHIVE: u8 = 0x33;
 pub(crate) const UNARCHIVED_MATERIAL: u8 = 0x34;
+pub(crate) const TRAIL: u8 = 0x35;
+pub(crate) const DELIVERY: u8 = 0x36;
+pub(crate) const USAGE: u8 = 0x37;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]
@@ -179,9 +182,40 @@ pub(crate) fn unarchived_material(key: &KeyId, material: &MaterialId) -> Vec<u8>
     row_key(UNARCHIVED_MATERIAL, &[&[u8::from(key.is_multi_region())], key.bytes(), &material])
 }
 
+pub(crate) fn trail(origin: &str) -> Vec<u8> {
+    row_key(TRAIL, &[&name_hash(origin)])
+}
+
+pub(crate) fn delivery(origin: &str) -> Vec<u8> {
+    row_key(DELIVERY, &[&name_hash(origin)])
+}
+
+/// Names a row of usage counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct UsageRow {
+    pub period: u64,
+    key: [u8; 16],
+    caller: [u8; 16],
+}
+
+impl UsageRow {
+    pub fn new(period: u64, key: &str, encoded_caller: &[u8]) -> Self {
+        Self { period, key: name_hash(key), caller: name_hash(encoded_caller) }
+    }
+}
+
+pub(crate) fn usage(row: &UsageRow) -> Vec<u8> {
+    row_key(USAGE, &[&row.period.to_be_bytes(), &row.key, &row.caller])
+}
+
+pub(crate) fn usage_of_key(period: u64, key: &str) -> RangeInclusive<UsageRow> {
+    let first = UsageRow { period, key: name_hash(key), caller: [0; 16] };
+    first..=UsageRow { caller: [u8::MAX; 16], ..first }
+}
+
 /// Returns the first 16 bytes of a name's SHA-256. The hash shows only whether two names are equal.
-fn name_hash(name: &str) -> [u8; 16] {
-    let digest = keystead_crypto::digest::sha256(name.as_bytes());
+fn name_hash(name: &(impl AsRef<[u8]> + ?Sized)) -> [u8; 16] {
+    let digest = keystead_crypto::digest::sha256(name.as_ref());
     let mut half = [0; 16];
     half.copy_from_slice(&digest[..16]);
     half

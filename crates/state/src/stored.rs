@@ -13,6 +13,7 @@ use crate::records;
 use crate::request_results::ResultChunk;
 use crate::strict_archive::UnarchivedMaterial;
 use crate::transition::Transition;
+use crate::usage::UsageCounts;
 use crate::view::View;
 use crate::{proto, rows};
 
@@ -34,7 +35,7 @@ pub(crate) struct RecordKind {
 }
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-const KINDS: [RecordKind; 30] = [
+const KINDS: [RecordKind; 33] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -415,6 +416,41 @@ const KINDS: [RecordKind; 30] = [
         },
         load: Some(|into, _, value| {
             into.put_unarchived(UnarchivedMaterial::from_record(decode(value)?)?);
+            Some(())
+        }),
+    },
+    RecordKind {
+        tag: rows::TRAIL,
+        name: "trail",
+        rows: |view| {
+            to_rows(view.audit.trails(), |one| rows::trail(&one.origin), Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|trail| into.put_trail(trail))),
+    },
+    RecordKind {
+        tag: rows::DELIVERY,
+        name: "delivery",
+        rows: |view| {
+            let all = view.audit.deliveries.values().map(Arc::as_ref);
+            to_rows(all, |one| rows::delivery(&one.origin), Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|delivery| into.put_delivery(delivery))),
+    },
+    RecordKind {
+        tag: rows::USAGE,
+        name: "usage",
+        rows: |view| {
+            let all = view.audit.usage.rows.iter();
+            all.map(|(row, record)| -> LazyRow<'_> {
+                (rows::usage(row), Box::new(|| record.to_vec()))
+            })
+            .collect()
+        },
+        load: Some(|into, _, value| {
+            let record: proto::UsageRecord = decode(value)?;
+            let period = record.days.first()?.first / UsageCounts::PERIOD_SECONDS;
+            let caller = record.caller.as_ref()?.encode_to_vec();
+            into.put_usage(rows::UsageRow::new(period, &record.key, &caller), &record);
             Some(())
         }),
     },

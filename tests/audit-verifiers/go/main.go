@@ -57,7 +57,11 @@ func must[T any](value T, err error) T {
 func readText(name string) string { return string(must(os.ReadFile(name))) }
 
 func readKey(name string) note.Verifiers {
-	return note.VerifierList(must(note.NewVerifier(strings.TrimSpace(readText(name)))))
+	var keys []note.Verifier
+	for key := range strings.FieldsSeq(readText(name)) {
+		keys = append(keys, must(note.NewVerifier(key)))
+	}
+	return note.VerifierList(keys...)
 }
 
 func openCheckpoint(key note.Verifiers, signed string) (origin string, tree tlog.Tree) {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,12 +14,13 @@ use keystead_types::lower_hex;
 
 use super::{Boundary, LogName};
 use crate::blocks::BlockTable;
+use crate::change_id::ChangeId;
 use crate::files::{self, lock, private_file, unless_missing};
-use crate::journal::{ChangeId, Entry, Header, to_line};
+use crate::journal::{Entry, Header, to_line};
 use crate::merkle::{Fingerprint, Hash, Tree};
 use crate::note::Checkpoint;
 use crate::record::split_lines;
-use crate::segment::{Segment, SegmentFiles};
+use crate::segment::{Segment, SegmentFiles, Trust};
 
 /// The open files of a segment that is not finished.
 pub(super) struct SegmentWriter {
@@ -111,6 +113,10 @@ pub(super) struct Appender {
     pub last_signed: Option<(Checkpoint, String)>,
     /// The segment whose journal has `last_signed`.
     pub signed_segment: u64,
+    /// Whether the files led from `last_signed` to `tree` when the node started.
+    pub continues_signed: bool,
+    /// The latest records that the node found without a signature. Each checkpoint names them.
+    pub adopted: Vec<Range<u64>>,
     pub queue: VecDeque<QueuedEntry>,
     open: Option<OpenSegment>,
     last_sequence: u64,
@@ -125,6 +131,8 @@ impl Appender {
             last_change: None,
             last_signed: None,
             signed_segment: 0,
+            continues_signed: true,
+            adopted: Vec::new(),
             queue: VecDeque::new(),
             open: None,
             last_sequence,
@@ -135,7 +143,17 @@ impl Appender {
     pub fn start_tree(&mut self, name: LogName) -> io::Result<()> {
         self.queue_entry(false, true);
         (self.origin, self.tree, self.last_signed) = (new_origin(name)?, Tree::default(), None);
+        (self.continues_signed, self.adopted) = (true, Vec::new());
         Ok(())
+    }
+
+    /// Notes that the records from `start` on had no signature when the node found them.
+    pub fn adopt_from(&mut self, start: u64) {
+        match self.adopted.last_mut() {
+            Some(last) if last.end >= start => last.end = self.tree.size,
+            _ if start < self.tree.size => self.adopted.push(start..self.tree.size),
+            _ => {}
+        }
     }
 
     /// Returns the new segment if it had to start one. `time` is that of its first record.
@@ -188,10 +206,13 @@ impl Appender {
         }
     }
 
-    /// Closes the open segment if another program moved, replaced, extended or cut its file.
+    /// Closes the open segment if another program has changed its file.
     pub fn close_if_disturbed(&mut self) {
         let Some(open) = &self.open else { return };
         let (segment, path) = (&open.writer.segment, open.writer.segment.files.plain());
+        if segment.is_damaged() {
+            return self.queue_entry(false, true);
+        }
         if fs::metadata(&path)
             .is_ok_and(|file| (file.ino(), file.len()) == (open.inode, open.bytes))
         {
@@ -199,11 +220,16 @@ impl Appender {
         }
         tracing::warn!(path = %path.display(), "another program changed a file of the audit trail");
         segment.contents().plain = File::open(&path).and_then(BlockTable::scan).ok();
+        segment.contents().trust = Trust::Unknown;
         self.queue_entry(false, true);
     }
 
     /// Queues an entry for the open segment if it has new records, if it `closes`, or if `always`.
     pub fn queue_entry(&mut self, always: bool, closes: bool) {
+        if closes {
+            // The checkpoint in proofs has no times, so that it keeps the three lines that scripts expect.
+            self.queue_entry(false, false);
+        }
         let has_queued_end = self.has_queued_end();
         let Some(open) = &mut self.open else { return };
         if open.fingerprints.is_empty() && !closes && (!always || has_queued_end) {

@@ -12,15 +12,18 @@ use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 
+use crate::change_id::ChangeId;
 use crate::files::lock;
-use crate::journal::ChangeId;
-use crate::note::{Checkpoint, Signer};
+use crate::note::{Checkpoint, Extensions, Signer};
 use crate::record::time_of;
 use crate::segment::{Segment, SegmentFiles};
 use appender::Appender;
 
 pub use reader::Position;
 pub(crate) use recovery::remove_empty_end;
+
+/// A checkpoint repeats this many ranges of adopted records from the checkpoints before it.
+const REPEATED_ADOPTIONS: usize = 8;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -35,7 +38,6 @@ pub enum LogName {
 }
 
 impl LogName {
-    /// All logs, in the order in which they give up records when space is short.
     pub const ALL: [Self; 3] = [Self::Earlier, Self::Requests, Self::Changes];
 
     pub fn as_str(self) -> &'static str {
@@ -44,6 +46,10 @@ impl LogName {
             Self::Requests => "requests",
             Self::Changes => "changes",
         }
+    }
+
+    pub fn of_origin(origin: &str) -> Self {
+        Self::ALL.into_iter().find(|log| log.has_origin(origin)).unwrap_or(Self::Requests)
     }
 
     /// Returns whether the tree with this origin belongs to a log of this name.
@@ -66,6 +72,8 @@ pub struct Log {
     pub(crate) dir: PathBuf,
     segments: Mutex<BTreeMap<u64, Arc<Segment>>>,
     appender: Mutex<Appender>,
+    /// That of the appender, for callers that must not wait for a disk.
+    origin: Mutex<String>,
     /// Held while entries go to journals, so that they arrive in order.
     journaling: Mutex<()>,
 }
@@ -79,13 +87,23 @@ impl Log {
         }
         let last = segments.keys().next_back().copied().unwrap_or_default();
         let appender = Mutex::new(Appender::new(name, last, segment_bytes)?);
-        Ok(Self { name, dir, segments: Mutex::new(segments), appender, journaling: Mutex::new(()) })
+        let origin = Mutex::new(lock(&appender).origin.clone());
+        Ok(Self {
+            name,
+            dir,
+            origin,
+            segments: Mutex::new(segments),
+            appender,
+            journaling: Mutex::new(()),
+        })
     }
 
     /// Continues the tree of the last segment. Returns the numbers of the records that no signed
     /// checkpoint covers.
     pub(crate) fn resume(&self) -> io::Result<Range<u64>> {
-        recovery::resume(&mut lock(&self.appender), &self.segments())
+        let mut appender = lock(&self.appender);
+        recovery::resume(&mut appender, &self.segments())
+            .inspect(|_| lock(&self.origin).clone_from(&appender.origin))
     }
 
     /// Appends whole lines, or nothing if that fails. `change` is the last replicated change that
@@ -101,6 +119,24 @@ impl Log {
         Ok(())
     }
 
+    /// Appends lines that the node has found in a file without a signature.
+    pub fn adopt(&self, lines: &[u8]) -> io::Result<()> {
+        let mut appender = lock(&self.appender);
+        if !lines.is_empty() {
+            self.open_segment(&mut appender, time_of(lines))?;
+            let start = appender.tree.size;
+            appender.append(lines)?;
+            appender.adopt_from(start);
+            appender.close_if_full();
+        }
+        Ok(())
+    }
+
+    /// Returns the origin of the tree to which the log appends.
+    pub fn origin(&self) -> String {
+        lock(&self.origin).clone()
+    }
+
     /// Checks that the log has a segment to append to, and starts one if not. `now` is in seconds.
     pub fn prepare(&self, now: u64) -> io::Result<()> {
         self.open_segment(&mut lock(&self.appender), Some(now))
@@ -112,6 +148,14 @@ impl Log {
             lock(&self.segments).insert(segment.files.sequence, segment);
         }
         Ok(())
+    }
+
+    /// Returns the origin and the first record of the block that still takes records.
+    pub fn growing_block(&self) -> Option<(String, u64)> {
+        let segment = lock(&self.segments).values().next_back()?.clone();
+        let contents = segment.contents();
+        let block = contents.plain.as_ref().filter(|_| !contents.is_finished)?.0.last()?;
+        Some((segment.origin.clone(), contents.end.saturating_sub(block.records)))
     }
 
     pub fn last_change(&self) -> Option<ChangeId> {
@@ -151,14 +195,24 @@ impl Log {
             let Some(mut queued) = lock(&self.appender).queue.front().cloned() else { break };
             let checkpoint = Checkpoint::of_tree(&origin, &queued.entry.tree);
             if queued.is_own && queued.writer.segment.origin == origin {
-                let note = signer.map(|signer| signer.sign(&checkpoint.text()));
-                queued.entry.checkpoint = note.transpose()?;
+                let span = queued.writer.segment.contents().span;
+                let times = (queued.entry.closed && !span.is_empty()).then_some(span);
+                let mut adopted = lock(&self.appender).adopted.clone();
+                adopted.retain(|records| records.start < checkpoint.size);
+                let text = checkpoint.text() + &Extensions { times, adopted }.text();
+                queued.entry.checkpoint = signer.map(|signer| signer.sign(&text)).transpose()?;
             }
             queued.writer.write_entry(&queued.entry)?;
             let mut appender = lock(&self.appender);
             appender.queue.pop_front();
             if let Some(note) = queued.entry.checkpoint {
-                appender.last_signed = Some((checkpoint, note));
+                let named = appender.adopted.partition_point(|one| one.end <= checkpoint.size);
+                appender.adopted.drain(..named.saturating_sub(REPEATED_ADOPTIONS));
+                if !queued.entry.closed
+                    || appender.last_signed.as_ref().is_none_or(|last| last.0 != checkpoint)
+                {
+                    appender.last_signed = Some((checkpoint, note));
+                }
                 appender.signed_segment = queued.writer.segment.files.sequence;
             }
         }
@@ -176,10 +230,15 @@ impl Log {
         now: u64,
         signer: Option<&Signer>,
     ) -> io::Result<()> {
-        let mut appender = lock(&self.appender);
-        if appender.signed_segment > segment.files.sequence {
+        if lock(&self.appender).signed_segment > segment.files.sequence {
             return Ok(());
         }
+        self.write_entry(now, signer)
+    }
+
+    /// Writes an entry even if there is no new record.
+    pub(crate) fn write_entry(&self, now: u64, signer: Option<&Signer>) -> io::Result<()> {
+        let mut appender = lock(&self.appender);
         self.open_segment(&mut appender, Some(now))?;
         appender.queue_entry(true, false);
         drop(appender);
@@ -190,7 +249,7 @@ impl Log {
     /// the node would sign records that were exchanged while it was stopped. Returns whether it did.
     pub(crate) fn start_tree_unless_trusted(
         &self,
-        signer: &Signer,
+        is_signed: impl Fn(&str) -> bool,
         anchors: &[Checkpoint],
     ) -> io::Result<bool> {
         let mut appender = lock(&self.appender);
@@ -198,12 +257,15 @@ impl Log {
         let is_trusted = match &appender.last_signed {
             None => anchor.is_none(),
             Some((checkpoint, note)) => {
-                signer.verifier().open_checkpoint(note).as_ref() == Some(checkpoint)
+                appender.continues_signed
+                    && is_signed(note)
+                    && Checkpoint::parse(note).as_ref() == Some(checkpoint)
                     && anchor.is_none_or(|anchor| anchor.size <= checkpoint.size)
             }
         };
         if !is_trusted {
             appender.start_tree(self.name)?;
+            lock(&self.origin).clone_from(&appender.origin);
         }
         Ok(!is_trusted)
     }
@@ -218,18 +280,16 @@ impl Log {
         lock(&self.segments).values().cloned().collect()
     }
 
-    /// Returns the segments that a journal or an index shows to be a node's. Only these are ever packed
-    /// or dropped.
+    /// Returns the segments that may be packed or dropped, and that count for the size limit.
     pub(crate) fn own_segments(&self) -> Vec<Arc<Segment>> {
-        lock(&self.segments).values().filter(|one| !one.origin.is_empty()).cloned().collect()
+        let mut segments = self.segments();
+        segments.retain(|one| !one.origin.is_empty() && !one.is_damaged());
+        segments
     }
 
-    pub(crate) fn remove(&self, segment: &Segment) -> io::Result<()> {
+    /// Takes a segment out of the log. The caller then moves or removes its files.
+    pub(crate) fn forget(&self, segment: &Segment) {
+        segment.contents().is_removed = true;
         lock(&self.segments).remove(&segment.files.sequence);
-        segment.files.remove()
-    }
-
-    pub(crate) fn has(&self, segment: &Segment) -> bool {
-        lock(&self.segments).contains_key(&segment.files.sequence)
     }
 }

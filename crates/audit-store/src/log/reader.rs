@@ -1,11 +1,13 @@
 //! Reads a log in the order in which it was written.
 
 use std::io;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::Log;
 use crate::record::split_lines;
+use crate::segment::Segment;
 
 /// A place between two records of a log. The default is its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,7 +20,19 @@ pub struct Position {
 impl Log {
     pub fn end(&self) -> Position {
         let Some(last) = self.segments().pop() else { return Position::default() };
-        Position { segment: last.files.sequence, records: last.contents().end - last.first }
+        Position {
+            segment: last.files.sequence,
+            records: last.contents().end.saturating_sub(last.first),
+        }
+    }
+
+    /// Returns the number that the first record from `position` on has in the tree of `origin`.
+    pub fn number_at(&self, origin: &str, position: Position) -> Option<u64> {
+        let is_from =
+            |one: &Arc<Segment>| one.origin == origin && one.files.sequence >= position.segment;
+        let segment = self.segments().into_iter().find(is_from)?;
+        let before = if segment.files.sequence == position.segment { position.records } else { 0 };
+        Some(segment.first.saturating_add(before).min(segment.contents().end))
     }
 
     /// Calls `visit` with each record from `start` on, until it returns `false` or `end` is reached.
@@ -42,7 +56,8 @@ impl Log {
                 continue;
             };
             for block in &blocks.blocks {
-                let block_end = Position { records: at.records + block.records, ..at };
+                let block_end =
+                    Position { records: at.records.saturating_add(block.records), ..at };
                 if block_end > position && at < end {
                     let lines = unless_lost(blocks.read(block))?;
                     skipped |= lines.is_none();

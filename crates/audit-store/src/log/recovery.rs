@@ -9,9 +9,10 @@ use std::sync::Arc;
 use super::appender::{Appender, QueuedEntry, SegmentWriter};
 use crate::blocks::{BlockTable, read_blocks};
 use crate::files::{private_file, unless_missing};
+use crate::integrity::replay;
 use crate::journal::{Entry, Journal};
 use crate::merkle::Hash;
-use crate::note::Checkpoint;
+use crate::note::{Checkpoint, Extensions};
 use crate::record::{last_change, split_lines};
 use crate::segment::{Segment, SegmentFiles};
 
@@ -30,23 +31,31 @@ pub(super) fn resume(appender: &mut Appender, segments: &[Arc<Segment>]) -> io::
             let checkpoint = Checkpoint::of_tree(&journal.header.origin, &entry.tree);
             Some((checkpoint, entry.checkpoint.clone()?))
         });
-        if journals.is_empty() || !journal.is_closed() {
-            journals.push((segment, journal));
-        }
+        journals.push((segment, journal));
         if appender.last_signed.is_some() {
             appender.signed_segment = segment.files.sequence;
             break;
         }
     }
-    for (segment, journal) in journals.into_iter().rev() {
+    for (at, (segment, journal)) in journals.into_iter().rev().enumerate() {
+        if appender.last_signed.is_some() {
+            // Anyone can write a header, or an entry without a signature.
+            let ends_unsigned = journal.entries.last().is_some_and(|one| one.checkpoint.is_none());
+            appender.continues_signed &= (at == 0 || appender.tree == journal.header.tree)
+                && (!ends_unsigned || replay(&segment.files, &journal).is_ok());
+        }
         appender.origin.clone_from(&journal.header.origin);
         (appender.tree, appender.last_change) = (journal.tree().clone(), journal.last_change());
         if !journal.is_closed() {
             close_after_crash(appender, segment, &journal)?;
         }
     }
-    Ok(appender.last_signed.as_ref().map_or(0, |(checkpoint, _)| checkpoint.size)
-        ..appender.tree.size)
+    let mut signed = 0;
+    if let Some((checkpoint, note)) = &appender.last_signed {
+        (signed, appender.adopted) = (checkpoint.size, Extensions::parse(note).adopted);
+    }
+    appender.adopt_from(signed);
+    Ok(signed..appender.tree.size)
 }
 
 /// Removes the last segment in a log's directory if a stop came before it got any contents.
@@ -68,7 +77,7 @@ fn close_after_crash(
     let Some(mut records) = unless_missing(private_file().read(true).open(&path))? else {
         return Ok(());
     };
-    let mut bytes = journal.entries.last().map_or(0, |entry| entry.bytes);
+    let mut bytes = journal.bytes().min(records.metadata()?.len());
     let mut fingerprints = Vec::new();
     records.seek(SeekFrom::Start(bytes))?;
     read_blocks(&records, |lines| {

@@ -7,7 +7,7 @@ use keystead_types::RequestId;
 
 use crate::blocks::read_blocks;
 use crate::files::unless_missing;
-use crate::index::IndexBuilder;
+use crate::index::{Index, IndexBuilder};
 use crate::journal::Journal;
 use crate::merkle::Hash;
 use crate::packed;
@@ -53,7 +53,8 @@ impl Contents {
     }
 
     fn unpack(files: &SegmentFiles, journal: Option<&Journal>, bytes: &[u8]) -> io::Result<Self> {
-        let (mut contents, mut index) = (Self::default(), IndexBuilder::default());
+        let format = Index::open(&files.index()).map(|index| index.format()).unwrap_or_default();
+        let (mut contents, mut index) = (Self::default(), IndexBuilder::new(format));
         for (frame, lines) in packed::frames(bytes) {
             let lines = lines.unwrap_or_default();
             contents.add(&lines);

@@ -10,15 +10,15 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::alignment::align;
+use crate::drop_note::DropNote;
 use crate::journal::{Entry, Journal};
 use crate::log::{Boundary, LogName};
 use crate::merkle::Tree;
 use crate::note::{Checkpoint, Verifier};
-use crate::retention::DropNote;
 use crate::segment::SegmentFiles;
 use contents::{Contents, Line};
 
-pub use report::{Finding, FindingKind, Progress, Report};
+pub use report::{Adopted, Finding, FindingKind, Progress, Report};
 
 /// Beyond this many findings in one report, those of neighbouring records are joined.
 const MAX_SINGLE_FINDINGS: usize = 2000;
@@ -37,13 +37,13 @@ impl<'a> Verification<'a> {
     pub fn new(
         verifier: &'a Verifier,
         anchors: Vec<Checkpoint>,
-        dropped: &DropNote,
+        (dropped, max_key_age): (&DropNote, usize),
         progress: Progress,
     ) -> Self {
         let is_start = (progress.log, progress.next_segment) == (LogName::default(), 0);
         let (first_kept, report) = (dropped.first_kept(), Report::default());
         let mut this = Self { verifier, anchors, first_kept, progress, segment: None, report };
-        if !dropped.is_valid(verifier) {
+        if !dropped.is_valid(verifier, max_key_age) {
             this.first_kept.clear();
             if is_start {
                 this.add(FindingKind::Damaged, 0..0, "the file `dropped` has no valid signature");
@@ -130,7 +130,7 @@ impl<'a> Verification<'a> {
             (start, rest) = (&entry.tree, later);
         }
         if self.report.findings.len() == findings_before {
-            if contents.bytes != journal.entries.last().map_or(0, |entry| entry.bytes) {
+            if contents.bytes != journal.bytes() {
                 self.add(
                     FindingKind::Damaged,
                     0..0,
@@ -208,8 +208,11 @@ impl<'a> Verification<'a> {
             let anchors = self.anchors.iter().filter(|a| a.size == tree.size && a.origin == origin);
             fits_anchors &= anchors.into_iter().all(|anchor| anchor.root == tree.root());
         }
-        let signed = entry.checkpoint.as_ref().map(|note| self.verifier.open_checkpoint(note));
-        let failure = match signed {
+        let opened = entry.checkpoint.as_ref().map(|note| self.verifier.open(note));
+        let is_retired =
+            opened.flatten().is_some_and(|(_, key)| !self.progress.go_on_with_key(key));
+        let failure = match opened.map(|opened| Checkpoint::parse(opened?.0)) {
+            _ if is_retired => Some("their checkpoint is signed by a key that had been replaced"),
             Some(None) => Some("their checkpoint is not signed by the key of this cluster"),
             Some(Some(signed)) if signed != Checkpoint::of_tree(origin, &entry.tree) => {
                 Some("they are not the records that the node signed")
@@ -223,6 +226,15 @@ impl<'a> Verification<'a> {
         };
         if let Some(detail) = failure {
             self.add(FindingKind::Unproven, since..entry.tree.size, detail);
+        }
+        for records in entry.extensions().adopted.into_iter().filter(|_| failure.is_none()) {
+            let (first, end) = (records.start.max(since), records.end.min(entry.tree.size));
+            let log = self.progress.log;
+            self.report.adopted.extend((first < end).then(|| Adopted {
+                log,
+                first,
+                count: end - first,
+            }));
         }
         if failure.is_some() || entry.checkpoint.is_some() {
             self.progress.unsigned_since = None;

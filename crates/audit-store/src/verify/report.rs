@@ -35,11 +35,23 @@ pub struct Finding {
     pub detail: String,
 }
 
+/// Records that a node found without a signature, as a crash leaves them, and signed as they were.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Adopted {
+    pub log: LogName,
+    pub first: u64,
+    pub count: u64,
+}
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Report {
     /// How many records were read.
     pub records: u64,
     pub findings: Vec<Finding>,
+    pub adopted: Vec<Adopted>,
+    /// At the end: the trails of former members in this directory. Each needs its own verification.
+    pub inherited: Vec<String>,
     /// Where to go on. `None` at the end.
     pub next: Option<Progress>,
 }
@@ -55,4 +67,17 @@ pub struct Progress {
     pub(super) unsigned_since: Option<u64>,
     /// The sizes of the trees that have ended.
     pub(super) sizes: BTreeMap<String, u64>,
+    /// The keys that have signed the log so far, by their places in the verifier.
+    #[serde(default)]
+    pub(super) keys: Vec<usize>,
+}
+
+impl Progress {
+    /// Returns `false` if the log has gone on from this key to another.
+    pub(super) fn go_on_with_key(&mut self, key: usize) -> bool {
+        if !self.keys.contains(&key) {
+            self.keys.push(key);
+        }
+        self.keys.last() == Some(&key)
+    }
 }

@@ -83,7 +83,7 @@ fn alter(trail: &Trail, (path, first): &(PathBuf, u64), rng: &mut Rng) -> Option
             // Cut the trail at a checkpoint, so that the files agree with each other.
             let last = trail.files(".tree").pop().unwrap();
             let entries = read_lines(&last);
-            let kept = rng.usize(2..entries.len());
+            let kept = rng.usize(2..entries.len() - 1);
             let entry: serde_json::Value = serde_json::from_str(&entries[kept - 1]).unwrap();
             write_lines(&last, &entries[..kept]);
             let records =

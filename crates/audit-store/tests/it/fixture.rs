@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use keystead_audit_store::{
-    Anchor, Checkpoint, Dropped, Finding, LogName, Progress, Query, Retention, Search, Signer,
-    Store, Verifier,
+    Anchor, Checkpoint, ClusterStage, Dropped, Finding, Gap, Incident, LogName, Progress, Query,
+    Retention, Round, Search, Signer, Store, Verifier,
 };
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeySpec, RequestId, UnixMillis};
@@ -40,20 +40,31 @@ pub fn later() -> Instant {
 
 pub struct Trail {
     pub dir: TempDir,
-    key: Vec<u8>,
+    /// The newest first.
+    pub keys: Vec<Vec<u8>>,
+    notes: Vec<String>,
     /// What a cluster would have anchored.
     pub anchors: Vec<Checkpoint>,
 }
 
 impl Trail {
     pub fn new() -> Self {
-        let key = KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap().encode().to_vec();
-        Self { dir: tempfile::tempdir().unwrap(), key, anchors: Vec::new() }
+        let mut trail = Self {
+            dir: tempfile::tempdir().unwrap(),
+            keys: Vec::new(),
+            anchors: Vec::new(),
+            notes: Vec::new(),
+        };
+        trail.add_key();
+        trail
     }
 
-    fn signer(&self) -> Signer {
-        Signer::new("test", KeyMaterial::decode(KeySpec::EccNistEdwards25519, &self.key).unwrap())
-            .unwrap()
+    pub fn signer(&self) -> Signer {
+        let decode =
+            |key: &Vec<u8>| KeyMaterial::decode(KeySpec::EccNistEdwards25519, key).unwrap();
+        let all = Vec::from_iter(self.keys.iter().map(decode));
+        let verifier = Verifier::new("test", all.iter().map(|key| key.public_key().unwrap().der()));
+        Signer::new(decode(&self.keys[0]), verifier.unwrap()).unwrap()
     }
 
     pub fn verifier(&self) -> Verifier {
@@ -62,18 +73,28 @@ impl Trail {
 
     pub fn open(&self) -> Store {
         let store = Store::open(self.dir.path(), RETENTION, None).unwrap();
-        let anchor = |checkpoint: &Checkpoint| Anchor {
+        let anchor = |(checkpoint, note): (&Checkpoint, &String)| Anchor {
             checkpoint: checkpoint.clone(),
+            note: note.clone(),
             time: START,
             is_own: true,
         };
-        store.start_signing(self.signer(), self.anchors.iter().map(anchor).collect()).unwrap();
+        let anchors = self.anchors.iter().rev().zip(self.notes.iter().rev()).map(anchor);
+        store.start_signing(self.signer(), anchors.collect(), START).unwrap();
         store
     }
 
     pub fn anchor(&mut self, store: &Store, closes: bool) {
-        self.anchors.extend(
-            store.checkpoint(closes).unwrap().into_iter().map(|(checkpoint, _)| checkpoint),
+        for (checkpoint, note) in store.checkpoint(closes).unwrap() {
+            self.anchors.push(checkpoint);
+            self.notes.push(note);
+        }
+    }
+
+    pub fn add_key(&mut self) {
+        self.keys.insert(
+            0,
+            KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap().encode().to_vec(),
         );
     }
 
@@ -107,24 +128,28 @@ pub fn append(store: &Store, log: LogName, numbers: impl IntoIterator<Item = u64
 }
 
 pub fn maintain(store: &Store, now: u64) -> Vec<Dropped> {
-    let mut dropped = Vec::new();
-    while store.maintain(now, |records| dropped.push(records)).unwrap() {}
-    dropped
+    while store.maintain(Round { now, stage: ClusterStage::Current, is_counting: false }).unwrap() {
+    }
+    let drop_of =
+        |incident| if let Incident::Dropped(records) = incident { Some(records) } else { None };
+    store.take_incidents().into_iter().filter_map(drop_of).collect()
 }
 
-/// Returns the records of all pages, and the number of gaps.
+/// Returns the records of all pages, and the number of gaps that are not retention.
 pub fn search(store: &Store, mut query: Query, deadline: Instant) -> (Vec<String>, usize) {
-    let (mut lines, mut gaps) = (Vec::new(), 0);
+    let missing = store.holdings().missing(&[]).into_iter().map(|one| one.gap);
+    let (mut lines, mut gaps) = (Vec::new(), Vec::from_iter(missing.filter(|gap| !gap.is_expired)));
     loop {
         let mut search = Search::new(&query);
         search.add_store(store);
         let page = search.finish(deadline);
         assert!(page.records.len() <= query.limit);
         lines.extend(page.records.into_iter().map(|found| found.line));
-        gaps += page.gaps.len();
+        gaps.extend(page.gaps);
         query.after = page.next;
         if page.next.is_none() {
-            return (lines, gaps);
+            Gap::merge(&mut gaps);
+            return (lines, gaps.len());
         }
     }
 }

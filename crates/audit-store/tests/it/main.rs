@@ -4,3 +4,5 @@ mod alterations;
 mod fixture;
 mod restarts;
 mod searches;
+mod tallies;
+mod tampering;

@@ -3,7 +3,7 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 
-use keystead_audit_store::{DropReason, FindingKind, LogName, Query, Store};
+use keystead_audit_store::{DropReason, FindingKind, Incident, LogName, Query, Store};
 
 use crate::fixture::{
     RETENTION, START, Trail, append, later, maintain, record, remove_segment, search,
@@ -32,7 +32,7 @@ fn records_after_the_last_checkpoint_survive_crashes() {
         OpenOptions::new().append(true).open(open).unwrap().write_all(b"{\"half\":").unwrap();
     }
     let store = trail.open();
-    assert!(!store.adopted().is_empty());
+    assert!(matches!(store.take_incidents()[..], [Incident::Adopted(..)]));
     trail.anchor(&store, true);
     assert_eq!(trail.findings(), []);
     assert!(trail.anchors.iter().all(|anchor| anchor.origin == trail.anchors[0].origin));
@@ -85,10 +85,10 @@ fn a_node_does_not_sign_records_that_were_exchanged_while_it_was_stopped() {
     append(&store, LogName::Requests, 10..20);
     trail.anchor(&store, true);
     drop(store);
-    // Without its last entry, the journal looks as if the node had crashed after ten records.
+    // Without its last entries, the journal looks as if the node had crashed after ten records.
     let (journal, records) = (trail.files(".tree").remove(0), trail.files(".jsonl").remove(0));
     let text = fs::read_to_string(&journal).unwrap();
-    fs::write(&journal, text.split_inclusive('\n').take(2).collect::<String>()).unwrap();
+    fs::write(&journal, text.split_inclusive('\n').take(3).collect::<String>()).unwrap();
     fs::write(&records, fs::read_to_string(&records).unwrap().replace(&record(15), &record(99)))
         .unwrap();
     let store = trail.open();

@@ -1,5 +1,7 @@
 //! The options that choose audit records.
 
+use std::net::IpAddr;
+
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use keystead_audit_api::{Filter, Search};
@@ -25,9 +27,12 @@ pub struct FilterArguments {
     /// Account whose records are shown.
     #[arg(long)]
     account: Option<AccountId>,
-    /// Access key that signed the request.
+    /// Access key that signed the request, or from which its session came.
     #[arg(long, value_name = "ID")]
     access_key_id: Option<String>,
+    /// IP address from which the request came.
+    #[arg(long, value_name = "ADDRESS", alias = "source-ip")]
+    source_address: Option<IpAddr>,
     /// Event id or request id.
     #[arg(long)]
     id: Option<String>,
@@ -45,6 +50,7 @@ impl FilterArguments {
             result,
             account,
             access_key_id,
+            source_address,
             id,
             fips_unapproved,
         } = self;
@@ -57,7 +63,19 @@ impl FilterArguments {
         let without_service = |name: String| name.rsplit(':').next().unwrap_or_default().to_owned();
         let operations = operations.into_iter().map(without_service).collect();
         let account = account.map(|account| account.to_string());
-        Filter { account, key, principal, operations, result, access_key_id, id, fips_unapproved }
+        let source_address = source_address.map(|address| address.to_canonical().to_string());
+        Filter {
+            account,
+            key,
+            principal,
+            operations,
+            result,
+            access_key_id,
+            access_key_ids: Vec::new(),
+            source_address,
+            id,
+            fips_unapproved,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
+use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::output::escape_controls;
@@ -17,6 +18,11 @@ pub fn cell(text: &str) -> String {
         Some((end, _)) => format!("{}…", &shown[..end]),
         None => shown,
     }
+}
+
+/// Shows seconds since 1970. 0 stands for never.
+pub fn time(seconds: u64) -> Option<String> {
+    (seconds > 0).then(|| UnixMillis(seconds.saturating_mul(1000)).to_string())
 }
 
 fn result<'a>(record: &'a Record<'_>) -> &'a str {

@@ -1,9 +1,13 @@
 //! `keystead audit`: searches, exports, verifies and proves the audit trail.
 
+mod coverage;
+mod files;
 mod filter;
 mod format;
 mod search;
 pub mod source;
+mod tail;
+mod trace;
 pub mod usage;
 mod verify;
 
@@ -17,9 +21,11 @@ pub enum AuditCommand {
     /// Show the newest records that match, from the trails of all members.
     Search(search::SearchArguments),
     /// Show new records as they arrive.
-    Tail(search::TailArguments),
+    Tail(tail::TailArguments),
     /// Write all records that match to standard output, oldest first.
     Export(search::ExportArguments),
+    /// Follow a leaked access key: its sessions, the keys that they used, and their changes.
+    Trace(trace::TraceArguments),
     /// Name every record that was changed, removed or added; or check a proof.
     Verify(verify::VerifyArguments),
     /// Print a proof that one record is in the trail; it shows no other record.
@@ -29,7 +35,7 @@ pub enum AuditCommand {
         #[command(flatten)]
         region: RegionArguments,
     },
-    /// Print the verifier key, with which anyone can check checkpoints and proofs.
+    /// Print the verifier keys, with which anyone can check checkpoints and proofs.
     Key(RegionArguments),
     /// Print the anchored checkpoints of a node, to keep them outside of the cluster.
     Checkpoints {
@@ -44,7 +50,8 @@ pub enum AuditCommand {
 pub async fn run(command: AuditCommand) -> Result<()> {
     let result = match command {
         AuditCommand::Search(arguments) => search::search(arguments).await,
-        AuditCommand::Tail(arguments) => search::tail(arguments).await,
+        AuditCommand::Tail(arguments) => tail::run(arguments).await,
+        AuditCommand::Trace(arguments) => trace::run(arguments).await,
         AuditCommand::Export(arguments) => search::export(arguments).await,
         // A closed pipe must not turn findings into success.
         AuditCommand::Verify(arguments) => return verify::verify(arguments).await,

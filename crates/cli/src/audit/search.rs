@@ -1,24 +1,20 @@
-//! `keystead audit search`, `tail` and `export`.
+//! `keystead audit search` and `export`.
 
-use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
-use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
-use keystead_audit_api::{Filter, Followed, Request, SEARCH_OPERATION, Search};
-use keystead_audit_store::Record;
-use keystead_region::clock;
-use keystead_types::UnixMillis;
+use keystead_audit_api::{Filter, Search};
+use keystead_audit_client::{self as client, Coverage};
+use serde_json::json;
 
-use super::filter::{FilterArguments, TimeArguments, parse_time};
+use super::coverage::{print_gaps, require_complete};
+use super::filter::{FilterArguments, TimeArguments};
 use super::format;
 use super::source::{FileArguments, SourceArguments};
-use crate::output::{self, OutputFormat, escape_controls, print_line};
+use crate::output::{self, OutputFormat, print_line};
 use crate::secret::eprint_line;
-
-const TAIL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub struct SearchArguments {
@@ -36,20 +32,6 @@ pub struct SearchArguments {
     source: SourceArguments,
     #[command(flatten)]
     files: FileArguments,
-}
-
-#[derive(Args)]
-pub struct TailArguments {
-    /// Output format; JSON has one record on each line.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
-    output: OutputFormat,
-    #[command(flatten)]
-    filter: FilterArguments,
-    /// First show the records since this time: an age such as 2h, a date, or a time in RFC 3339.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    since: Option<u64>,
-    #[command(flatten)]
-    source: SourceArguments,
 }
 
 #[derive(Args)]
@@ -77,7 +59,7 @@ enum ExportFormat {
     Csv,
 }
 
-fn filter_of(mut filter: FilterArguments, source: &SourceArguments) -> Filter {
+pub(super) fn filter_of(mut filter: FilterArguments, source: &SourceArguments) -> Filter {
     filter.key_id = filter.key_id.or_else(|| source.region.key_without_address());
     filter.into_filter()
 }
@@ -89,10 +71,24 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
         lines.push(escape_invisible(line).into_owned());
         Ok(())
     };
-    let end = source.open(&files).await?.search(search, limit as usize, keep).await?;
+    let has_id = search.filter.id.is_some();
+    let end = client::search(&mut source.open(&files).await?, search, limit as usize, keep).await?;
     match output {
-        OutputFormat::Json => print_line(&format!("{{\"Records\":[\n{}\n]}}", lines.join(",\n")))?,
-        OutputFormat::Table if lines.is_empty() => eprint_line("No record matches."),
+        OutputFormat::Json => {
+            let mut rest = json!({});
+            end.coverage.add_to(&mut rest);
+            let gaps = rest.get("Gaps").map(|gaps| format!(",\"Gaps\":{gaps}")).unwrap_or_default();
+            print_line(&format!(
+                "{{\"Records\":[\n{}\n]{}}}",
+                lines.join(",\n"),
+                escape_invisible(&gaps)
+            ))?;
+        }
+        OutputFormat::Table if lines.is_empty() => eprint_line(if end.coverage.is_whole() {
+            "No record matches."
+        } else {
+            "Of the records that could be read, none matches."
+        }),
         OutputFormat::Table => {
             output::print_table(
                 &format::COLUMNS,
@@ -105,7 +101,7 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
             "These are the newest {limit}. For more, use --limit or `keystead audit export`."
         ));
     }
-    end.require_complete()
+    finish(&end.coverage, has_id && !lines.is_empty())
 }
 
 pub async fn export(arguments: ExportArguments) -> Result<()> {
@@ -117,85 +113,30 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
         ExportFormat::Cloudtrail => write!(out, "{{\"Records\":[")?,
         ExportFormat::Csv => write!(out, "{}\r\n", format::CSV_HEADER)?,
     }
-    let mut separator = "";
+    let (has_id, mut has_found) = (search.filter.id.is_some(), false);
     let write = |line: &str| {
+        let separator = if std::mem::replace(&mut has_found, true) { "," } else { "" };
         Ok(match format {
             ExportFormat::Jsonl => writeln!(out, "{}", escape_invisible(line)),
             ExportFormat::Cloudtrail => {
-                write!(
-                    out,
-                    "{}\n{}",
-                    std::mem::replace(&mut separator, ","),
-                    escape_invisible(line)
-                )
+                write!(out, "{separator}\n{}", escape_invisible(line))
             }
             ExportFormat::Csv => write!(out, "{}\r\n", format::csv_line(line)),
         }?)
     };
-    let end = source.search(search, usize::MAX, write).await?;
+    let end = client::search(&mut source, search, usize::MAX, write).await?;
     if format == ExportFormat::Cloudtrail {
         writeln!(out, "\n]}}")?;
     }
     out.flush()?;
-    end.require_complete()
+    finish(&end.coverage, has_id && has_found)
 }
 
-pub async fn tail(arguments: TailArguments) -> Result<()> {
-    let TailArguments { output, filter, since, source } = arguments;
-    let (filter, mut source) = (filter_of(filter, &source), source.connect().await?);
-    let show = |line: &str| {
-        let record = Record::parse(line.as_bytes()).unwrap_or_default();
-        // Each poll has a record, which the next poll would show.
-        if record.event_name == SEARCH_OPERATION && filter.operations.is_empty() {
-            return Ok(());
-        }
-        match output {
-            OutputFormat::Json => print_line(&escape_invisible(line)),
-            OutputFormat::Table => print_line(&format::cells(line).join("  ")),
-        }
-    };
-    let follow = |positions| Request::Follow { filter: filter.clone(), positions };
-    let mut followed: Followed = source.ask(&follow(None)).await?;
-    // The search and the first polls may both find the latest records.
-    let mut shown = BTreeSet::new();
-    if since.is_some() {
-        let (search, started) = (
-            Search { filter: filter.clone(), since, oldest_first: true, ..Search::default() },
-            recent(),
-        );
-        let note = |line: &str| {
-            let (time, id) = time_and_id(line);
-            shown.extend((time >= started).then_some(id));
-            show(line)
-        };
-        let end = source.search(search, usize::MAX, note).await?;
-        let _ = end.require_complete();
+/// A search for one id that has found it needs nothing from the gaps.
+fn finish(coverage: &Coverage, has_found_id: bool) -> Result<()> {
+    if has_found_id {
+        print_gaps(coverage);
+        return Ok(());
     }
-    eprint_line("Waiting for records; Ctrl-C ends.");
-    let mut reported = Vec::new();
-    loop {
-        let Followed { mut lines, positions, has_more, failures } = followed;
-        for failure in failures.iter().filter(|failure| !reported.contains(*failure)) {
-            eprint_line(&escape_controls(failure));
-        }
-        lines.sort_by_cached_key(|line| time_and_id(line));
-        lines
-            .iter()
-            .filter(|line| !shown.remove(&time_and_id(line).1))
-            .try_for_each(|line| show(line))?;
-        if !has_more {
-            tokio::time::sleep(TAIL_INTERVAL).await;
-        }
-        (reported, followed) = (failures, source.ask(&follow(Some(positions))).await?);
-    }
-}
-
-/// Returns an `eventTime` that is earlier than that of any request that is still running.
-fn recent() -> String {
-    UnixMillis(clock::now().0.saturating_sub(60_000)).to_string()
-}
-
-fn time_and_id(line: &str) -> (String, String) {
-    let record = Record::parse(line.as_bytes()).unwrap_or_default();
-    (record.event_time.into_owned(), record.event_id.into_owned())
+    require_complete(coverage)
 }

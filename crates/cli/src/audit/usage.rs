@@ -1,22 +1,23 @@
-//! `keystead key usage`: who used a key, by the audit trail.
+//! `keystead key usage`: who used a key.
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Filter, Search};
-use keystead_audit_store::Record;
+use keystead_audit_client::{KeyUsage, UsageQuery, key_usage, search};
 use keystead_aws_client::{Client, error_code};
-use keystead_types::CryptographicOperation;
 use serde_json::{Value, json};
 
+use super::coverage::{print_gaps, require_complete};
 use super::filter::TimeArguments;
-use super::format::cell;
+use super::format::{cell, time};
 use super::source::Source;
 use crate::output;
 use crate::secret::eprint_line;
 
+const CALLERS_BEFORE_DELETION: usize = 10;
 const COLUMNS: [&str; 7] =
     ["Principal", "Account", "Via", "Uses", "Failed", "LastUsed", "Operations"];
 
@@ -24,6 +25,9 @@ const COLUMNS: [&str; 7] =
 pub struct UsageArguments {
     /// Key id, ARN or alias; the id or ARN also of a deleted key.
     key: String,
+    /// Read every record instead of the daily counts: exact times and all session names, but slow.
+    #[arg(long)]
+    from_records: bool,
     #[command(flatten)]
     time: TimeArguments,
 }
@@ -33,51 +37,85 @@ struct Usage {
     /// The successful calls of each operation.
     operations: BTreeMap<String, u64>,
     failed: u64,
-    last_used: Option<String>,
+    last_used: u64,
 }
 
 pub async fn run(
     client: Client,
     json: bool,
-    UsageArguments { key, time }: UsageArguments,
+    UsageArguments { key, from_records, time }: UsageArguments,
 ) -> Result<()> {
-    let operations = CryptographicOperation::ALL.iter().map(ToString::to_string).collect();
-    let search =
-        time.into_search(Filter { key: Some(key.clone()), operations, ..Filter::default() })?;
-    let mut callers: BTreeMap<[String; 3], Usage> = BTreeMap::new();
-    let count = |line: &str| {
-        let record = Record::parse(line.as_bytes()).context("the node sent no record")?;
-        let identity = &record.user_identity;
-        let caller =
-            [record.principal(), &identity.account_id, &identity.invoked_by].map(str::to_owned);
-        let usage = callers.entry(caller).or_default();
-        if record.error_code.is_empty() {
-            *usage.operations.entry(record.event_name.into_owned()).or_default() += 1;
-            // The newest records come first.
-            usage.last_used.get_or_insert_with(|| record.event_time.into_owned());
+    let Search { since, until, .. } = time.into_search(Filter::default())?;
+    let query =
+        UsageQuery { key, since, until, ignores_counts: from_records, max_records: usize::MAX };
+    let (mut source, key) = (Source::Account(client), cell(&query.key));
+    let found = key_usage(&mut source, &query).await?;
+    let rows =
+        Vec::from_iter(by_caller(&found).iter().map(|(caller, usage)| row(caller, usage, json)));
+    if rows.is_empty() && !found.is_counted {
+        require_known(&mut source, &query.key)
+            .await
+            .inspect_err(|_| print_gaps(&found.coverage))?;
+    }
+    if json {
+        let mut answer = json!({ "Usage": rows });
+        found.coverage.add_to(&mut answer);
+        output::print_line(&escape_invisible(&serde_json::to_string_pretty(&answer)?))?;
+    } else if !rows.is_empty() {
+        output::print_table(&COLUMNS, &rows)?;
+    } else if found.coverage.is_whole() {
+        eprint_line(&format!("The audit trail of this account has no use of {key}."));
+    } else {
+        eprint_line(&format!(
+            "It is not known whether {key} was used. It could have been in these gaps:"
+        ));
+    }
+    if found.is_rounded {
+        eprint_line(
+            "The first and the last day count whole, in UTC. For exact times, use --from-records.",
+        );
+    }
+    require_complete(&found.coverage)
+}
+
+/// Returns what a person should know before a deletion: the latest callers, and the gaps.
+pub async fn notes_before_deletion(client: &Client, key: &str) -> Result<Vec<String>> {
+    let found = key_usage(&mut Source::Account(client.clone()), &UsageQuery::quick(key)).await?;
+    let mut notes =
+        Vec::from_iter(by_caller(&found).into_iter().filter_map(|([principal, ..], usage)| {
+            let (uses, last) = (usage.operations.values().sum::<u64>(), time(usage.last_used)?);
+            Some(format!(
+                "  {}: {uses} {}, the last at {last}",
+                cell(&principal),
+                if uses == 1 { "use" } else { "uses" }
+            ))
+        }));
+    if notes.len() > CALLERS_BEFORE_DELETION {
+        let more = notes.drain(CALLERS_BEFORE_DELETION..).count();
+        notes.push(format!("  and {more} more; `keystead key usage` lists them"));
+    }
+    notes
+        .extend(found.coverage.sentences().iter().map(|gap| format!("Uses may be missing: {gap}")));
+    Ok(notes)
+}
+
+/// Sums the counts by principal, account and service. The latest caller comes first.
+fn by_caller(found: &KeyUsage) -> Vec<([String; 3], Usage)> {
+    let mut callers: BTreeMap<_, Usage> = BTreeMap::new();
+    for (caller, count) in &found.usage.callers {
+        let usage = callers
+            .entry([&caller.principal, &caller.account, &caller.via].map(String::clone))
+            .or_default();
+        if caller.error.is_empty() {
+            *usage.operations.entry(caller.operation.clone()).or_default() += count.calls;
+            usage.last_used = usage.last_used.max(count.last);
         } else {
-            usage.failed += 1;
+            usage.failed += count.calls;
         }
-        Ok(())
-    };
-    let mut source = Source::Account(client);
-    let end = source.search(search, usize::MAX, count).await?;
-    if callers.is_empty() {
-        require_known(&mut source, &key).await?;
     }
     let mut callers = Vec::from_iter(callers);
-    callers.sort_by(|(_, a), (_, b)| b.last_used.cmp(&a.last_used));
-    let rows: Vec<_> = callers.iter().map(|(caller, usage)| row(caller, usage, json)).collect();
-    if json {
-        output::print_line(&escape_invisible(&serde_json::to_string_pretty(
-            &json!({ "Usage": rows }),
-        )?))?;
-    } else if rows.is_empty() {
-        eprint_line(&format!("The audit trail of this account has no use of {}.", cell(&key)));
-    } else {
-        output::print_table(&COLUMNS, &rows)?;
-    }
-    end.require_complete()
+    callers.sort_by_key(|(_, usage)| std::cmp::Reverse(usage.last_used));
+    callers
 }
 
 /// Fails for a name that no key has had. After a typing error, "no use" would invite a deletion.
@@ -89,7 +127,7 @@ async fn require_known(source: &mut Source, key: &str) -> Result<()> {
         is_known = true;
         Ok(())
     };
-    source.search(Search { filter, ..Search::default() }, 1, note).await?;
+    search(source, Search { filter, ..Search::default() }, 1, note).await?;
     if let (false, Source::Account(client)) = (is_known, source) {
         // A caller who may not describe keys gets another error, which says nothing about the name.
         let described = client.call("DescribeKey", &json!({ "KeyId": key })).await;
@@ -110,7 +148,7 @@ fn row([principal, account, via]: &[String; 3], usage: &Usage, json: bool) -> Va
         "Via": Some(via).filter(|via| !via.is_empty()),
         "Uses": usage.operations.values().sum::<u64>(),
         "Failed": usage.failed,
-        "LastUsed": usage.last_used,
+        "LastUsed": time(usage.last_used),
         "Operations": if json { json!(usage.operations) } else { counts.collect() },
     })
 }

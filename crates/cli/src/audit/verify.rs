@@ -1,28 +1,34 @@
 //! `keystead audit verify`, `prove`, `key` and `checkpoints`.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Request, Status};
-use keystead_audit_store::{
-    Checkpoint, Finding, FindingKind, Progress, Proof, Report, Store, Verifier,
-};
+use keystead_audit_client::{Verified, ask, coverage_since, verify_member};
+use keystead_audit_store::{Adopted, Checkpoint, Finding, FindingKind, Proof, Verifier};
 use keystead_types::RequestId;
 use serde_json::{Value, json};
 
+use super::coverage::print_gaps;
+use super::files::Files;
+use super::filter::parse_time;
 use super::source::Source;
 use crate::arguments::RegionArguments;
 use crate::output::{self, OutputFormat, print_escaped};
 use crate::secret::eprint_line;
+
+const ADOPTED: &str = "found on the disk without a signature, as after a crash, and signed then";
 
 #[derive(Args)]
 pub struct VerifyArguments {
     /// Verify only this member, by name or id.
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
+    /// Accept gaps that end before this time: an age such as 30d, a date, or a time in RFC 3339.
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "proof")]
+    since: Option<u64>,
     /// Also require what `keystead audit checkpoints` once printed for that member or directory.
     #[arg(long, value_name = "FILE")]
     checkpoints: Option<PathBuf>,
@@ -48,59 +54,59 @@ pub struct VerifyArguments {
     region: RegionArguments,
 }
 
-/// The result for one member or directory.
-#[derive(Default)]
-struct Verified {
-    name: String,
-    records: u64,
-    findings: Vec<Finding>,
-    /// Why the verification did not reach the end.
-    failure: Option<String>,
-}
-
-impl Verified {
-    /// Returns where to go on.
-    fn add(&mut self, report: Report) -> Option<Progress> {
-        self.records += report.records;
-        self.findings.extend(report.findings);
-        report.next
-    }
-}
-
 pub async fn verify(arguments: VerifyArguments) -> Result<()> {
-    let VerifyArguments { node, checkpoints, directory, proof, verifier_key, output, region } =
-        arguments;
+    let VerifyArguments {
+        node,
+        since,
+        checkpoints,
+        directory,
+        proof,
+        verifier_key,
+        output,
+        region,
+    } = arguments;
     let notes = checkpoints.as_deref().map(read_notes).transpose()?.unwrap_or_default();
-    let results = match (verifier_key.as_deref().map(read_verifier).transpose()?, directory, proof)
-    {
-        (Some(verifier), _, Some(path)) => return check_proof(&path, &verifier),
-        (Some(verifier), Some(dir), _) => vec![verify_directory(&dir, &verifier, &notes)?],
-        _ => verify_members(&region, node, notes).await?,
-    };
+    let is_one_member = node.is_some();
+    let (results, mut source) =
+        match (verifier_key.as_deref().map(read_verifier).transpose()?, directory, proof) {
+            (Some(verifier), _, Some(path)) => return check_proof(&path, &verifier),
+            (Some(verifier), Some(dir), _) => {
+                let mut source = open_directory(&dir, verifier, &notes)?;
+                (verify_member(&mut source, ("", &dir.to_string_lossy()), &notes).await, source)
+            }
+            _ => {
+                let mut source = Source::operator(&region).await?;
+                (verify_members(&mut source, node, &notes).await?, source)
+            }
+        };
+    let coverage = coverage_since(&mut source, since).await?;
     if output == OutputFormat::Json {
-        output::print_object(
-            true,
-            &json!({ "Trails": Vec::from_iter(results.iter().map(to_json)) }),
-        )?;
+        let mut answer = json!({ "Trails": Vec::from_iter(results.iter().map(to_json)) });
+        coverage.add_to(&mut answer);
+        output::print_object(true, &answer)?;
     } else {
         results.iter().try_for_each(print_result)?;
+        print_gaps(&coverage);
     }
     ensure!(
         results.iter().all(|one| one.findings.is_empty()),
         "the audit trail is not as it was written"
     );
     ensure!(results.iter().all(|one| one.failure.is_none()), "not every member was verified");
+    ensure!(
+        is_one_member || coverage.is_complete(),
+        "the audit trail has gaps; to accept them, give --since a time after the last one"
+    );
     Ok(())
 }
 
 async fn verify_members(
-    region: &RegionArguments,
+    source: &mut Source,
     node: Option<String>,
-    notes: Vec<String>,
+    notes: &[String],
 ) -> Result<Vec<Verified>> {
-    let mut source = Source::operator(region).await?;
-    let status: Status = source.ask(&Request::Status).await?;
-    let kept = open_checkpoints(&notes, &status.verifier_key.parse().map_err(anyhow::Error::msg)?)?;
+    let status: Status = ask(source, &Request::Status).await?;
+    let kept = open_checkpoints(notes, &status.verifier_key.parse().map_err(anyhow::Error::msg)?)?;
     let mut members = status.members.clone();
     members.retain(|(id, name)| node.as_ref().is_none_or(|node| node == id || node == name));
     ensure!(!members.is_empty(), "{:?} is no member", node.unwrap_or_default());
@@ -112,25 +118,8 @@ async fn verify_members(
         ensure!(members.contains(owner), "--checkpoints has those of the member {}", owner.1);
     }
     let mut results = Vec::new();
-    for (member, name) in members {
-        let (mut verified, mut next) =
-            (Verified { name, ..Verified::default() }, Some(Progress::default()));
-        while let Some(progress) = next.take() {
-            match source
-                .ask(&Request::Verify {
-                    member: member.clone(),
-                    progress,
-                    checkpoints: notes.clone(),
-                })
-                .await
-            {
-                Ok(report) => next = verified.add(report),
-                Err(error) => {
-                    verified.failure = Some(error.to_string().replace("the node refused: ", ""))
-                }
-            }
-        }
-        results.push(verified);
+    for (id, name) in &members {
+        results.extend(verify_member(source, (id, name), notes).await);
     }
     Ok(results)
 }
@@ -143,26 +132,19 @@ fn owner_of<'a>(checkpoint: &Checkpoint, status: &'a Status) -> Option<&'a (Stri
     status.members.iter().find(|(id, _)| id == owner)
 }
 
-fn verify_directory(dir: &Path, verifier: &Verifier, notes: &[String]) -> Result<Verified> {
-    let read = || format!("read {}", dir.display());
-    let (store, anchors) =
-        (Store::open_read_only(dir).with_context(read)?, open_checkpoints(notes, verifier)?);
+fn open_directory(dir: &Path, verifier: Verifier, notes: &[String]) -> Result<Source> {
+    let (mut files, anchors) =
+        (Files::open(&[], &[dir.to_owned()])?, open_checkpoints(notes, &verifier)?);
     ensure!(
-        !anchors.is_empty() || !store.is_copy_without_requests(),
+        !anchors.is_empty() || !files.stores[0].is_copy_without_requests(),
         "{} is not a whole audit trail: the files of `requests` are missing",
         dir.display()
     );
     if anchors.is_empty() {
         eprint_line("Without --checkpoints, a trail whose end was cut off looks whole.");
     }
-    let mut verified = Verified { name: dir.display().to_string(), ..Verified::default() };
-    let mut next = Some(Progress::default());
-    while let Some(progress) = next {
-        let deadline = Instant::now() + Duration::from_secs(3600);
-        next = verified
-            .add(store.verify((verifier, &anchors), progress, deadline).with_context(read)?);
-    }
-    Ok(verified)
+    files.verifier = Some(verifier);
+    Ok(Source::Files(files))
 }
 
 fn open_checkpoints(notes: &[String], verifier: &Verifier) -> Result<Vec<Checkpoint>> {
@@ -173,24 +155,38 @@ fn open_checkpoints(notes: &[String], verifier: &Verifier) -> Result<Vec<Checkpo
 }
 
 fn print_result(verified: &Verified) -> Result<()> {
-    let Verified { name, records, findings, failure } = verified;
+    let Verified { name, records, findings, adopted, failure } = verified;
+    for Adopted { log, first, count } in adopted {
+        print_escaped(&format!(
+            "{name}: {}: adopted: {}: {ADOPTED}",
+            log.as_str(),
+            numbers(*first, *count)
+        ))?;
+    }
     for finding in findings {
         print_escaped(&format!("{name}: {}", describe(finding)))?;
     }
     print_escaped(&match (failure, findings.len()) {
         (Some(failure), _) => format!("{name}: not verified: {failure}"),
+        (None, 0) if !adopted.is_empty() => {
+            format!("{name}: {records} records are as they were written or adopted.")
+        }
         (None, 0) => format!("{name}: {records} records are as they were written."),
         (None, 1) => format!("{name}: 1 finding in {records} records."),
         (None, count) => format!("{name}: {count} findings in {records} records."),
     })
 }
 
-fn describe(finding: &Finding) -> String {
-    let Finding { kind, log, first, count, segment, event_id, detail } = finding;
-    let records = match count {
+fn numbers(first: u64, count: u64) -> String {
+    match count {
         0 | 1 => format!("record {first}"),
         _ => format!("records {first} to {}", first + count - 1),
-    };
+    }
+}
+
+fn describe(finding: &Finding) -> String {
+    let Finding { kind, log, first, count, segment, event_id, detail } = finding;
+    let records = numbers(*first, *count);
     let what = match kind {
         FindingKind::Changed => format!("changed: {records}"),
         FindingKind::Missing => format!("missing: {records}"),
@@ -205,8 +201,14 @@ fn describe(finding: &Finding) -> String {
 }
 
 fn to_json(verified: &Verified) -> Value {
-    let Verified { name, records, findings, failure } = verified;
-    json!({ "Name": name, "Records": records, "Findings": findings, "Failure": failure })
+    let Verified { name, records, findings, adopted, failure } = verified;
+    json!({
+        "Name": name,
+        "Records": records,
+        "Findings": findings,
+        "Adopted": adopted,
+        "Failure": failure,
+    })
 }
 
 fn check_proof(path: &Path, verifier: &Verifier) -> Result<()> {
@@ -219,7 +221,14 @@ fn check_proof(path: &Path, verifier: &Verifier) -> Result<()> {
         proof.index,
         output::escape_controls(&checkpoint.origin)
     ));
+    note_adoption(&proof);
     Ok(())
+}
+
+fn note_adoption(proof: &Proof) {
+    if proof.is_adopted() {
+        eprint_line(&format!("The record was adopted: {ADOPTED}."));
+    }
 }
 
 /// Reads a text file as editors and mail programs may have saved it.
@@ -259,18 +268,23 @@ pub async fn prove(region: &RegionArguments, event_id: &str) -> Result<()> {
         bail!("{event_id:?} is no event id; `keystead audit search` shows them");
     };
     let proof: String =
-        Source::operator(region).await?.ask(&Request::Prove(id.to_string())).await?;
+        ask(&mut Source::operator(region).await?, &Request::Prove(id.to_string())).await?;
+    proof.parse().iter().for_each(note_adoption);
     proof.lines().try_for_each(print_escaped)
 }
 
 pub async fn print_key(region: &RegionArguments) -> Result<()> {
-    let status: Status = Source::operator(region).await?.ask(&Request::Status).await?;
-    print_escaped(&status.verifier_key)
+    let status: Status = ask(&mut Source::operator(region).await?, &Request::Status).await?;
+    status.verifier_key.lines().try_for_each(print_escaped)
 }
 
 pub async fn print_checkpoints(region: &RegionArguments, node: Option<String>) -> Result<()> {
-    let status: Status = Source::operator(region).await?.ask(&Request::Status).await?;
-    let named = status.members.iter().find(|(_, name)| Some(name) == node.as_ref());
+    let status: Status = ask(&mut Source::operator(region).await?, &Request::Status).await?;
+    let named = status
+        .members
+        .iter()
+        .chain(&status.former_members)
+        .find(|(_, name)| Some(name) == node.as_ref());
     let id = named.map(|(id, _)| id).or(node.as_ref()).unwrap_or(&status.node);
     let notes: Vec<_> = status.checkpoints.iter().filter(|(node, _)| node == id).collect();
     ensure!(

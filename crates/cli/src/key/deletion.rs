@@ -1,4 +1,4 @@
-//! `keystead key schedule-deletion`: shows when a key was last used and asks for confirmation.
+//! `keystead key schedule-deletion`: shows who has used a key, and asks for confirmation.
 
 use std::io::Write;
 
@@ -7,6 +7,7 @@ use keystead_aws_client::{Client, error_code, now};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
+use crate::audit::usage::notes_before_deletion;
 use crate::output::{self, parse_time};
 
 /// A key that was used within this time is probably still needed.
@@ -22,7 +23,13 @@ pub async fn schedule(
 ) -> Result<()> {
     let mut input = json!({ "KeyId": key_id });
     let mut notes = std::io::stderr();
-    for note in last_usage_notes(client, &input).await? {
+    let callers = notes_before_deletion(client, key_id).await;
+    let last_use =
+        last_usage_notes(client, &input, callers.as_ref().is_ok_and(|notes| !notes.is_empty()))
+            .await?;
+    let callers =
+        callers.unwrap_or_else(|error| vec![format!("Its callers are not known: {error}")]);
+    for note in last_use.into_iter().chain(callers) {
         writeln!(notes, "{}", output::escape_controls(&note))?;
     }
     if !agreed {
@@ -51,7 +58,12 @@ pub async fn schedule(
     output::print_escaped(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
-async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>> {
+/// `may_be_used` is what the counts say. They are more current than the last use, and know their gaps.
+async fn last_usage_notes(
+    client: &Client,
+    input: &Value,
+    may_be_used: bool,
+) -> Result<Vec<String>> {
     let answer = match client.call("GetKeyLastUsage", input).await {
         Ok(answer) => answer,
         // A caller who may delete a key may still lack permission for GetKeyLastUsage.
@@ -62,6 +74,9 @@ async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>>
     };
     let last = &answer["KeyLastUsage"];
     let Some(at) = parse_time(&last["Timestamp"]) else {
+        if may_be_used {
+            return Ok(vec!["WARNING: the key may be in use.".into()]);
+        }
         let since = parse_time(&answer["TrackingStartDate"]).unwrap_or_default();
         return Ok(vec![format!("The key was not used since {since}.")]);
     };

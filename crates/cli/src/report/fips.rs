@@ -33,23 +33,26 @@ struct Calls {
 impl FipsFindings {
     /// Adds the callers from the audit trail. The rest of the report does not depend on the trail,
     /// so a failed search is only one of the problems.
-    pub(super) async fn collect(report: &FipsReport, mut source: Source) -> Self {
+    pub(super) async fn collect(report: &FipsReport, source: &mut Source) -> Self {
         let search = Search {
             filter: Filter { fips_unapproved: true, ..Filter::default() },
             since: Some(clock::now().seconds().saturating_sub(RECENT_DAYS * 24 * 3600)),
             ..Search::default()
         };
         let mut calls = BTreeMap::new();
-        let problems =
-            match source.search(search, MAX_RECORDS, |line| count(line, &mut calls)).await {
-                Ok(end) => {
-                    let more = end
-                        .has_more
-                        .then(|| format!("only the newest {MAX_RECORDS} calls are counted"));
-                    end.problems.into_iter().chain(more).collect()
-                }
-                Err(error) => vec![format!("the audit trail could not be searched: {error:#}")],
-            };
+        let problems = match keystead_audit_client::search(source, search, MAX_RECORDS, |line| {
+            count(line, &mut calls)
+        })
+        .await
+        {
+            Ok(end) => {
+                let more = end
+                    .has_more
+                    .then(|| format!("only the newest {MAX_RECORDS} calls are counted"));
+                end.coverage.sentences().into_iter().chain(more).collect()
+            }
+            Err(error) => vec![format!("the audit trail could not be searched: {error:#}")],
+        };
         let mut calls = Vec::from_iter(calls);
         calls.sort_by_cached_key(|(_, calls)| Reverse(calls.last.clone()));
         let callers = calls.into_iter().map(|([principal, operation, service], calls)| {

@@ -1,6 +1,7 @@
 //! `keystead report`: what an operator should look at in a Region.
 
 mod fips;
+mod trail;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
@@ -10,6 +11,7 @@ use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use self::fips::FipsFindings;
+use self::trail::TrailFindings;
 use crate::arguments::NodeArguments;
 use crate::audit::source::Source;
 use crate::explain::OutputArguments;
@@ -43,8 +45,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         response.fips.is_some() || !arguments.fips,
         "--fips needs a node of version 0.3.0 or later"
     );
+    let mut source = Source::Operator(client, region);
+    let trail = TrailFindings::collect(&mut source).await;
     let fips = match &response.fips {
-        Some(report) => Some(FipsFindings::collect(report, Source::Operator(client, region)).await),
+        Some(report) => Some(FipsFindings::collect(report, &mut source).await),
         None => None,
     };
     let open: Vec<Value> = response
@@ -73,6 +77,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "CorrectedStatements": corrected,
             "PublishedKeys": published,
             "UnsafeSettings": settings,
+            "AuditTrail": trail.as_json(),
             "EvaluatedAtIndex": response.index,
         });
         if let Some(fips) = &fips {
@@ -100,6 +105,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             print_section(title, columns, rows)?;
         }
     }
+    trail.print()?;
     fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)
 }
 

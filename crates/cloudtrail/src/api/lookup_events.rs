@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use keystead_api::{Error, ErrorCode};
-use keystead_audit::{Event, Parameters};
-use keystead_audit_api::Searched;
-use keystead_audit_store::{Cursor, Field, Gap, Query, Record, Term};
-use keystead_region::clock;
+use keystead_audit_api::{Searched, Wanted};
+use keystead_audit_store::{Field, Query, Record, Term};
 use keystead_region::paging::Paginator;
 use keystead_types::{AccountId, UnixMillis};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::member::Reader;
+use super::gap_events::{self, Token};
+use crate::questions::Reader;
 use crate::service::CloudTrail;
 use keystead_access::json_service::Fault;
 
@@ -63,23 +62,25 @@ pub(super) async fn respond(
     let asked = json!([query.conditions, query.since, query.until]).to_string();
     let paginator =
         Paginator::new(service.region.keyring(), "LookupEvents", account, &[Some(&asked)]);
-    query.after = paginator.decode_marker::<Cursor>(input.next_token.as_deref()).map_err(|_| {
+    let token = paginator.decode_marker::<Token>(input.next_token.as_deref()).map_err(|_| {
         Fault::new(
             "InvalidNextTokenException",
             "The token is not of a request with these parameters.",
         )
     })?;
-    let Searched { page, failures } = service.search(query.clone(), Reader::Account).await;
+    query.after = token.as_ref().map(|token| token.after);
+    let Searched { page, failures, .. } =
+        service.search(query.clone(), Reader::Account, Wanted::Records).await;
     if !failures.is_empty() {
         let text = format!("The answer would lack records. {}", failures.join("; "));
         return Err(Error::new(ErrorCode::ServiceUnavailableException, text).into());
     }
-    let notices = page.gaps.iter().map(|gap| gap_notice(service, gap, query.until));
-    let lines = page.records.into_iter().map(|found| found.line).chain(notices);
-    let mut events: Vec<_> = lines.filter_map(|line| to_event(&line)).collect();
+    let (lines, next) =
+        gap_events::insert(page, &query, token.unwrap_or_default(), service.region.name());
+    let mut events: Vec<_> = lines.iter().filter_map(|line| to_event(line)).collect();
     events.sort_by_key(|event| std::cmp::Reverse(event["EventTime"].as_u64()));
     let mut output = json!({ "Events": events });
-    if let Some(next) = page.next {
+    if let Some(next) = next {
         output["NextToken"] = json!(paginator.encode_marker(&next.to_string())?);
     }
     Ok(output)
@@ -156,17 +157,4 @@ fn to_event(line: &str) -> Option<Value> {
     });
     event.as_object_mut()?.retain(|_, value| value != "");
     Some(event)
-}
-
-/// The response has no field for missing records, so an event stands in their place.
-fn gap_notice(service: &CloudTrail, gap: &Gap, until: Option<u64>) -> String {
-    let time = |seconds: u64| UnixMillis(seconds.saturating_mul(1000)).min(clock::now());
-    let details = Parameters::new()
-        .text_if_any("member", &gap.member)
-        .enum_name("log", gap.log.as_str())
-        .text_if_any("since", &time(gap.since).to_string())
-        .text_if_any("until", &time(gap.until).to_string())
-        .text_if_any("cause", &gap.cause);
-    let at = time(gap.until.min(until.unwrap_or(u64::MAX)));
-    json!(Event::of_node("AuditRecordsMissing", service.region.name(), at, details)).to_string()
 }

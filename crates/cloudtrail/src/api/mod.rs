@@ -1,7 +1,9 @@
 //! The part of CloudTrail's API that reads the trail, in the protocol AWS JSON 1.1.
 
+mod gap_events;
 mod lookup_events;
 mod trails;
+mod unsupported;
 
 use std::sync::{Arc, PoisonError};
 
@@ -51,16 +53,11 @@ impl CloudTrail {
         body: Bytes,
     ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
         Box::pin(async move {
-            let event = |name| request.audit_event(EVENT_SOURCE, name, self.region.name());
-            let Some(&(name, action)) = OPERATIONS.iter().find(|(name, _)| *name == operation)
-            else {
-                let text = "Keystead has only LookupEvents, DescribeTrails and ListPublicKeys of CloudTrail.";
-                let fault = Fault::new("UnsupportedOperationException", text);
-                return Err(pipeline::reject(&self.trail, request, event("Unknown"), fault).await)
-                    .into();
-            };
+            let known = OPERATIONS.into_iter().find(|(name, _)| *name == operation);
+            let (name, action) = known.unwrap_or_else(|| (unsupported::event_name(operation), ""));
+            let event = request.audit_event(EVENT_SOURCE, name, self.region.name());
             let handler = Handler { service: self, request, name, action, body };
-            pipeline::run(&handler, &self.region, &self.trail, request, event(name)).await
+            pipeline::run(&handler, &self.region, &self.trail, request, event).await
         })
     }
 }
@@ -105,7 +102,7 @@ impl Handler<'_> {
                     (self.admit(call, event)?, SearchTurn::take(service, account)?);
                 lookup_events::respond(service, account, &input).await?
             }
-            _ => {
+            SEARCH_OPERATION => {
                 let (input, _turn) =
                     (self.admit(call, event)?, SearchTurn::take(service, account)?);
                 let answer = service.execute(input, Some(account)).await;
@@ -113,6 +110,7 @@ impl Handler<'_> {
                     .map(Bytes::from)
                     .map_err(|text| Fault::new("ValidationException", text));
             }
+            _ => return Err(unsupported::refuse(&self.body, event)),
         };
         Ok(output.to_string().into())
     }

@@ -1,5 +1,7 @@
 //! DescribeTrails and ListPublicKeys, which `aws cloudtrail validate-logs` calls.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_state::View;
@@ -11,7 +13,7 @@ use crate::delivery::trail_name;
 use crate::keys;
 use crate::service::CloudTrail;
 
-/// The key does not expire, but the API needs a date: the end of the year 9999.
+/// The newest key does not expire, but the API needs a date: the end of the year 9999.
 const END_OF_TIME: u64 = 253_402_214_400;
 
 #[derive(Serialize, Deserialize)]
@@ -20,13 +22,16 @@ pub(super) struct DescribeInput {
     trail_name_list: Option<Vec<String>>,
 }
 
-/// Each member is a trail. All are taken to deliver to the place that this one does.
+/// Each member is a trail, also a former one. All are taken to deliver to the place that this one does.
 pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeInput) -> Value {
     let (region, wanted) =
         (service.region.name(), input.trail_name_list.as_deref().unwrap_or_default());
-    let trails = service.members().into_iter().filter_map(|member| {
-        let (location, name) =
-            (&service.delivery.as_ref()?.location, trail_name(&member.member.name));
+    let (view, members) = (service.region.view(), service.members());
+    let former = view.audit().trails().map(|trail| &trail.name).filter(|name| !name.is_empty());
+    let names =
+        members.iter().map(|one| &one.member.name).chain(former).map(|name| trail_name(name));
+    let trails = BTreeSet::from_iter(names).into_iter().filter_map(|name| {
+        let location = &service.delivery.as_ref()?.location;
         let arn = format!("arn:aws:cloudtrail:{region}:{account}:trail/{name}");
         let mut trail = json!({
             "Name": name,
@@ -49,14 +54,15 @@ pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &Describ
 }
 
 pub(super) fn public_keys(view: &View) -> Value {
-    let keys = view.audit().digest_key().map(|key| {
+    let mut end = END_OF_TIME;
+    let keys = view.audit().digest_keys().map(|key| {
         let (pkcs1, fingerprint) = keys::pkcs1_and_fingerprint(&key.public);
         json!({
             "Value": STANDARD.encode(pkcs1),
             "Fingerprint": fingerprint,
             "ValidityStartTime": key.created_ms / 1000,
-            "ValidityEndTime": END_OF_TIME,
+            "ValidityEndTime": std::mem::replace(&mut end, key.created_ms / 1000),
         })
     });
-    json!({ "PublicKeyList": keys.as_slice() })
+    json!({ "PublicKeyList": keys.collect::<Vec<_>>() })
 }

@@ -5,67 +5,49 @@
 //! gives the same objects, so no record arrives twice and no chain forks.
 
 mod objects;
+mod orphans;
+mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::time::Duration;
-use std::{fs, io};
 
-use keystead_audit_store::{LogName, Position, Record, Store, replace_file};
+use keystead_audit_store::{DISORDER_SECONDS, LogName, Position, Record, Span, Store};
 use keystead_crypto::material::KeyMaterial;
 use keystead_lifecycle::s3::Bucket;
 use keystead_region::clock;
-use keystead_state::AUDIT_VERSION;
+use keystead_state::proto::{DeliveryRecord, ReportDelivery, command};
 use keystead_types::{AccountId, UnixMillis};
 use metrics::{counter, gauge};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use crate::keys;
 use crate::service::{CloudTrail, DeliveryOptions};
-use objects::{Layout, Link, Object, Records, SIGNATURE_ALGORITHM};
+use objects::{Layout, Object, Records, SIGNATURE_ALGORITHM};
+use state::{Extent, State};
 
 pub(crate) use objects::trail_name;
 
-const STATE_FILE: &str = "delivery.json";
 /// The account in whose files the records without an account are.
 const NO_ACCOUNT: &str = "000000000000";
-/// How many bytes of records are in memory at one time, and how many such parts a delivery has.
-const PART_BYTES: usize = 16 << 20;
+/// How many bytes of records are in memory at one time, and how many such parts a delivery has. With its
+/// last record, a log file stays below the 16 MiB that DuckDB reads by default.
+const PART_BYTES: usize = 15 << 20;
 const MAX_PARTS: usize = 64;
 /// An account without new records still gets a digest this often, as in CloudTrail.
 const MAX_DIGEST_INTERVAL_MS: u64 = 3_600_000;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Digests are named by the second.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct State {
-    /// Everything before this place is delivered.
-    position: Position,
-    chains: BTreeMap<String, Link>,
-    /// The time and the end of the delivery that has begun.
-    plan: Option<(u64, Position)>,
-}
-
-impl State {
-    fn read(store: &Store) -> io::Result<Self> {
-        match fs::read(store.dir().join(STATE_FILE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
-            text => serde_json::from_slice(&text?).map_err(|error| {
-                io::Error::other(format!(
-                    "{STATE_FILE}: {error}; remove it to deliver all records again"
-                ))
-            }),
-        }
-    }
-}
-
 struct Delivery<'a> {
     service: &'a CloudTrail,
     options: &'a DeliveryOptions,
-    bucket: Bucket,
+    bucket: &'a Bucket,
     key: KeyMaterial,
     state: State,
 }
@@ -73,9 +55,13 @@ struct Delivery<'a> {
 impl CloudTrail {
     pub(crate) async fn run_delivery(&self) {
         let Some(options) = &self.delivery else { return };
-        let (mut delivery, mut is_failing) = (None, false);
+        let (mut orphans, mut is_failing) = (BTreeSet::new(), false);
         loop {
-            let result = self.deliver_once(options, &mut delivery).await;
+            let appended = self.append_orphans(&mut orphans).await;
+            let mut result = self.deliver_once().await;
+            if let Ok(false) = result {
+                result = self.confirm_orphans(&orphans).await.and(appended).map(|()| false);
+            }
             if let (Err(error), false) = (&result, is_failing) {
                 tracing::warn!(%error, "cannot deliver the audit trail; the node tries again");
             }
@@ -90,68 +76,97 @@ impl CloudTrail {
         }
     }
 
-    /// Returns whether to go on at once.
-    async fn deliver_once<'a>(
-        &'a self,
-        options: &'a DeliveryOptions,
-        delivery: &mut Option<Delivery<'a>>,
-    ) -> io::Result<bool> {
-        if let Some(delivery) = delivery {
-            return delivery.deliver().await;
+    /// Delivers the last records, before the node stops or leaves.
+    pub(crate) async fn deliver_rest(&self) {
+        let deliver = || async {
+            while self.store()?.verifier().is_some() && self.deliver_once().await? {}
+            Ok::<_, io::Error>(())
+        };
+        // The second pass repeats an upload or a report that has failed, and otherwise does nothing.
+        let delivering = async { deliver().await.or(deliver().await) };
+        if self.delivery.is_some()
+            && let Err(error) =
+                timeout(FINAL_TIMEOUT, delivering).await.unwrap_or_else(|late| Err(late.into()))
+        {
+            tracing::warn!(%error, "the last audit records were not delivered; the next start does that");
         }
-        if self.region.view().cluster_version() >= AUDIT_VERSION
+    }
+
+    /// Returns whether to go on at once.
+    async fn deliver_once(&self) -> io::Result<bool> {
+        let (_alone, store) = (self.delivering.lock().await, self.store()?);
+        let Some((options, delivered)) = self.delivery.as_ref().zip(self.delivered.as_ref()) else {
+            return Ok(false);
+        };
+        if store.verifier().is_none() {
+            return Ok(true);
+        }
+        let key =
+            keys::open_or_create(&self.region, keys::DIGEST_KEY).await.map_err(io::Error::other)?;
+        let is_reported =
+            self.region.view().audit().delivery(&store.log(LogName::Requests).origin()).is_some();
+        let state = self.with_store(move |store| State::read(store, is_reported)).await?;
+        let mut delivery =
+            Delivery { service: self, options, bucket: delivered.bucket().await?, key, state };
+        let has_more = delivery.deliver().await?;
+        self.report_delivery(delivery.state.to_report()).await;
+        Ok(has_more)
+    }
+
+    /// If this fails, the next delivery reports again.
+    async fn report_delivery(&self, report: ReportDelivery) {
+        let (view, extent) = (self.region.view(), |one: &DeliveryRecord| (one.first, one.end));
+        let is_new = view.audit().delivery(&report.origin).map(extent)
+            != report.delivery.as_ref().map(extent);
+        if is_new
+            && view.audit().trail(&report.origin).is_some()
             && self.region.node().leader().is_some()
         {
-            let key = keys::open_or_create(&self.region, keys::DIGEST_KEY)
-                .await
-                .map_err(io::Error::other)?;
-            let (bucket, state) =
-                (Bucket::open(&options.location).await?, self.with_store(State::read).await?);
-            *delivery = Some(Delivery { service: self, options, bucket, key, state });
+            let proposing = self.region.propose_system(command::Operation::ReportDelivery(report));
+            let _ = timeout(REPORT_TIMEOUT, proposing).await;
         }
-        Ok(true)
     }
 }
 
 impl Delivery<'_> {
     /// Makes one delivery. Returns whether it had to leave records for the next.
     async fn deliver(&mut self) -> io::Result<bool> {
+        let (store, is_resumed) = (self.service.store()?, self.state.plan.is_some());
+        let (log, mut extent) = (store.log(LogName::Requests), self.extent(store));
         let (time, end) = match self.state.plan {
             Some(plan) => plan,
             None => {
                 let last = self.state.chains.values().map(|link| link.end_ms + 1000).max();
                 let time = (clock::now().seconds() * 1000).max(last.unwrap_or_default());
-                let end = self.service.store()?.log(LogName::Requests).end();
+                let planned_change =
+                    self.service.trail.written_through(&self.service.region.view());
+                let end = log.end();
                 if end <= self.state.position && self.silent_accounts(time).is_empty() {
                     return Ok(false);
                 }
-                self.save(State { plan: Some((time, end)), ..self.state.clone() }).await?;
+                self.save(State { plan: Some((time, end)), planned_change, ..self.state.clone() })
+                    .await?;
                 (time, end)
             }
         };
         let location = &self.options.location;
-        let own = self
-            .service
-            .members()
-            .into_iter()
-            .find(|one| one.id == self.service.region.node().id());
+        let own = self.service.own_name();
         let layout = Layout {
             bucket: location.bucket.clone(),
             prefix: location.prefix.clone(),
             region: self.service.region.name().to_string(),
-            trail: trail_name(
-                &own.ok_or_else(|| io::Error::other("the node is no member"))?.member.name,
-            ),
+            trail: trail_name(&own.ok_or_else(|| io::Error::other("the node is no member"))?),
             time: UnixMillis(time),
         };
         let mut files: BTreeMap<_, _> =
             self.silent_accounts(time).into_iter().map(|one| (one, Vec::new())).collect();
-        let (mut position, mut parts) = (self.state.position, 0);
+        let (mut position, mut parts, mut count) = (self.state.position, 0, 0);
         while position < end && parts < MAX_PARTS {
             let layout = layout.clone();
             let read =
                 self.service.with_store(move |store| read_part(store, &layout, position, end));
-            let Part { log_files, next } = read.await?;
+            let Part { log_files, records, next } = read.await?;
+            count += records;
             for (account, object, entry) in log_files {
                 self.upload(object, &[]).await?;
                 files.entry(account).or_default().push(entry);
@@ -167,10 +182,34 @@ impl Delivery<'_> {
             self.upload(object, &metadata).await?;
             chains.insert(account, link);
         }
-        self.save(State { position, chains, plan: None }).await?;
+        if let Some(reached) = log.number_at(&extent.origin, position) {
+            if reached > extent.end + count {
+                let earliest = extent.until.saturating_sub(DISORDER_SECONDS);
+                extent.skipped =
+                    extent.skipped.join(Span { earliest, latest: clock::now().seconds() });
+            }
+            extent.end = reached;
+        }
+        if position >= end {
+            (extent.until, extent.change) = (time / 1000, self.state.planned_change);
+        }
+        self.save(State { position, chains, extent, ..State::default() }).await?;
         // After an outage, the plan is old.
-        Ok(position < end
-            || clock::now().0.saturating_sub(time) > self.options.interval.as_millis() as u64)
+        Ok(position < end || is_resumed)
+    }
+
+    /// Returns what S3 has of the present tree. It has all that the node holds before its position.
+    fn extent(&self, store: &Store) -> Extent {
+        let (log, origin) = (store.log(LogName::Requests), store.log(LogName::Requests).origin());
+        if self.state.extent.origin == origin {
+            return self.state.extent.clone();
+        }
+        let [first, end] = [Position::default(), self.state.position]
+            .map(|at| log.number_at(&origin, at).unwrap_or(0));
+        let held = store.holdings().trees.remove(&origin).unwrap_or_default();
+        let since =
+            held.runs.iter().next().map_or(0, |run| run.span.earliest.min(clock::now().seconds()));
+        Extent { origin, first, end, since, ..Extent::default() }
     }
 
     fn silent_accounts(&self, time: u64) -> Vec<String> {
@@ -186,31 +225,27 @@ impl Delivery<'_> {
     }
 
     async fn save(&mut self, state: State) -> io::Result<()> {
-        let text = serde_json::to_vec(&state)?;
-        let saved = self.service.with_store(move |store| {
-            // A plan must not name records that a power cut can take back.
-            store.sync()?;
-            replace_file(&store.dir().join(STATE_FILE), &text)
-        });
-        saved.await.map(|()| self.state = state)
+        self.state = self.service.with_store(|store| state.save(store)).await?;
+        Ok(())
     }
 }
 
 struct Part {
     /// The account, the log file, and the file's entry in the digest.
     log_files: Vec<(String, Object, Value)>,
+    records: u64,
     next: Position,
 }
 
 fn read_part(store: &Store, layout: &Layout, start: Position, end: Position) -> io::Result<Part> {
-    let (mut accounts, mut bytes) = (BTreeMap::<String, Records>::new(), 0);
+    let (mut accounts, mut bytes, mut records) = (BTreeMap::<String, Records>::new(), 0, 0);
     let (next, has_skipped) = store.log(LogName::Requests).read(start, end, |line| {
         if let Some(record) = Record::parse(line) {
             let account = &*record.recipient_account_id;
             let account = if account.parse::<AccountId>().is_ok() { account } else { NO_ACCOUNT };
             accounts.entry(account.to_owned()).or_default().add(line, &record.event_time);
         }
-        bytes += line.len();
+        (bytes, records) = (bytes + line.len() + 1, records + 1);
         bytes < PART_BYTES
     })?;
     if has_skipped {
@@ -220,5 +255,9 @@ fn read_part(store: &Store, layout: &Layout, start: Position, end: Position) -> 
     let to_file = |(account, records): (String, Records)| {
         layout.log_file(&account, records).map(|(object, entry)| (account, object, entry))
     };
-    Ok(Part { log_files: accounts.into_iter().map(to_file).collect::<io::Result<_>>()?, next })
+    Ok(Part {
+        log_files: accounts.into_iter().map(to_file).collect::<io::Result<_>>()?,
+        records,
+        next,
+    })
 }

@@ -66,8 +66,8 @@ impl Records {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Link {
     bucket: String,
-    object: String,
-    hash: String,
+    pub object: String,
+    pub hash: String,
     pub signature: String,
     pub end_ms: u64,
 }

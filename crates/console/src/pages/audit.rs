@@ -1,19 +1,22 @@
 //! Searches the audit trail of the account.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::PoisonError;
 
 use askama::Template;
 use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
+use keystead_audit_client::{Coverage, next_page};
 use keystead_aws_client::{json_string_field, now};
 use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
 use serde_json::Value;
 
 use super::visit::{Outcome, Verification, Visit};
+use crate::backend::AccountTrail;
 use crate::form::{Form, key_link};
 use crate::problem::Problem;
+use crate::record::{explanation_link, key_of, principal_of, time_of};
 use crate::text::{KeyName, Name, Time};
-use crate::usage::{explanation_link, key_of, principal_of, time_of, warnings};
 
 const PAGE_ROWS: usize = 50;
 /// How many records one search returns, and how many searches one page makes.
@@ -38,7 +41,7 @@ struct AuditPage<'a> {
     rows: Vec<Row>,
     key_names: BTreeMap<String, String>,
     next: Option<String>,
-    warnings: BTreeSet<String>,
+    warnings: Vec<String>,
     is_operator: bool,
     verification: Option<Verification>,
 }
@@ -79,11 +82,10 @@ impl Row {
 pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
     visit.require("search the audit trail", "cloudtrail:LookupEvents")?;
     let (form, mut search) = (&visit.form, read_search(&visit.form)?);
-    let (mut rows, mut problems) = (Vec::new(), BTreeSet::new());
+    let (mut rows, mut coverage) = (Vec::new(), Coverage::default());
     for _ in 0..MAX_SEARCHES {
-        let searched = visit.backend.search(search.clone()).await?;
-        problems.extend(warnings(&searched));
-        search.after = searched.page.next;
+        let searched =
+            next_page(&mut AccountTrail(visit.backend), &mut search, &mut coverage).await?;
         for found in &searched.page.records {
             let record: Value = serde_json::from_str(&found.line).unwrap_or_default();
             if !is_look_of_console(&record) || !search.filter.operations.is_empty() {
@@ -111,7 +113,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
         rows,
         key_names,
         next: search.after.map(|cursor| form.link_with("audit", "after", &cursor.to_string())),
-        warnings: problems,
+        warnings: coverage.sentences(),
         is_operator: visit.backend.operator.is_some(),
         verification: visit
             .site
@@ -134,7 +136,10 @@ fn is_look_of_console(record: &Value) -> bool {
 
 fn read_search(form: &Form) -> Result<Search, Problem> {
     let given = |name| Some(form.trimmed(name)).filter(|text| !text.is_empty());
+    let address = given("address").map(|text| text.parse::<IpAddr>()).transpose();
+    let address = address.map_err(|_| Problem::invalid("The source must be an IP address."))?;
     let filter = Filter {
+        source_address: address.map(|address| address.to_canonical().to_string()),
         key: given("key"),
         principal: given("principal"),
         operations: Vec::from_iter(given("operation").map(|name| name.operation().to_owned())),

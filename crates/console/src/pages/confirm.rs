@@ -9,7 +9,7 @@ use keystead_review_api::{GetKeyDetails, KeyDetails};
 use keystead_types::{AliasName, lower_hex};
 use serde_json::json;
 
-use super::key::access_and_usage;
+use super::key::usage_of;
 use super::visit::{Notice, Outcome, Part, Visit};
 use crate::change::{Change, new_alias};
 use crate::form::{Form, key_link};
@@ -33,7 +33,7 @@ struct Confirmation<'a> {
 pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
     let (change, key) = read_change(visit).await?;
     let usage = match &key {
-        Some(key) if change.stops_use => Some(access_and_usage(visit, key).await.1),
+        Some(key) if change.stops_use => Some(usage_of(visit, key).await),
         _ => None,
     };
     let back = key.as_ref().map_or("keys".to_owned(), |key| key_link(&key.summary.arn));

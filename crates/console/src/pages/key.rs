@@ -66,29 +66,30 @@ fn may_use(one: &PrincipalAccess) -> bool {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
     let key = visit.key().await?;
-    let (access, usage) = access_and_usage(visit, &key).await;
+    let (access, usage) = (access_to(visit, &key).await, usage_of(visit, &key).await);
     let about = key.summary.metadata.clone().unwrap_or_default();
     let trial = TrialForm::for_key(visit, &key);
     visit.show(key.summary.name(), &KeyPage { key: &key, about, access, usage, trial })
 }
 
-pub(super) async fn access_and_usage(
-    visit: &Visit<'_>,
-    key: &KeyDetails,
-) -> (Part<KeyAccess>, Part<Usage>) {
-    let (arn, failed) = (&key.summary.arn, |error| format!("This cannot be shown now: {error:#}"));
-    let access = match key.allows(action::LIST_KEY_ACCESS) {
-        true => visit.backend.review(&ListKeyAccess { key_id: arn.clone() }).await.map_err(failed),
+async fn access_to(visit: &Visit<'_>, key: &KeyDetails) -> Part<KeyAccess> {
+    let key_id = key.summary.arn.clone();
+    match key.allows(action::LIST_KEY_ACCESS) {
+        true => visit.backend.review(&ListKeyAccess { key_id }).await.map_err(failed),
         false => Err(format!(
             "To see who may use this key, you need {} and kms:GetKeyPolicy on it.",
             action::LIST_KEY_ACCESS
         )),
-    };
-    let principals = access.iter().flat_map(|access| &access.principals);
-    let expected: Vec<_> = principals.filter(|one| may_use(one)).map(who).collect();
-    let usage = match visit.may("cloudtrail:LookupEvents") {
-        true => Usage::read(visit.backend, arn, &expected).await.map_err(failed),
+    }
+}
+
+pub(super) async fn usage_of(visit: &Visit<'_>, key: &KeyDetails) -> Part<Usage> {
+    match visit.may("cloudtrail:LookupEvents") {
+        true => Usage::read(visit.backend, &key.summary.arn).await.map_err(failed),
         false => Err("To see who used this key, you need cloudtrail:LookupEvents.".to_owned()),
-    };
-    (access, usage)
+    }
+}
+
+fn failed(error: anyhow::Error) -> String {
+    format!("This cannot be shown now: {error:#}")
 }

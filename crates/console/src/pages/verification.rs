@@ -2,32 +2,23 @@
 
 use std::sync::PoisonError;
 
-use anyhow::Result;
 use keystead_audit_api::{Request, Status};
-use keystead_audit_store::{Progress, Report};
+use keystead_audit_client::{Verified, ask, coverage_since, verify_member};
 use keystead_aws_client::now;
 
 use super::visit::{Notice, Outcome, Verification, Visit};
-use crate::backend::Backend;
+use crate::backend::ClusterTrail;
 use crate::text::counted;
 
 pub(super) async fn run(visit: &Visit<'_>) -> Outcome {
-    let status = visit.backend.audit_as_operator(&Request::Status).await?;
-    let status: Status = serde_json::from_value(status).map_err(anyhow::Error::from)?;
-    let mut members = Vec::new();
-    for (id, name) in status.members {
-        members.push(match verify(visit.backend, id).await {
-            Ok((records, 0)) => {
-                (name, true, format!("{} as they were written", counted(records, "record")))
-            }
-            Ok((_, findings)) => (
-                name,
-                false,
-                format!("{}: run `keystead audit verify`", counted(findings, "finding")),
-            ),
-            Err(error) => (name, false, format!("not verified: {error:#}")),
-        });
+    let (trail, mut members) = (&mut ClusterTrail(visit.backend), Vec::new());
+    for (id, name) in ask::<Status>(trail, &Request::Status).await?.members {
+        members.extend(verify_member(trail, (&id, &name), &[]).await.into_iter().map(describe));
     }
+    let coverage = coverage_since(trail, None).await?;
+    members.extend(
+        coverage.sentences().into_iter().map(|gap| ("gap".to_owned(), coverage.is_complete(), gap)),
+    );
     *visit.site.verification.lock().unwrap_or_else(PoisonError::into_inner) =
         Some(Verification { time: now().0, members });
     let notice = Notice {
@@ -37,14 +28,22 @@ pub(super) async fn run(visit: &Visit<'_>) -> Outcome {
     Ok(visit.finish(notice, "audit".to_owned()))
 }
 
-/// Returns the numbers of records and of findings.
-async fn verify(backend: &Backend, member: String) -> Result<(u64, u64)> {
-    let (mut records, mut findings, mut next) = (0, 0, Some(Progress::default()));
-    while let Some(progress) = next {
-        let request = Request::Verify { member: member.clone(), progress, checkpoints: Vec::new() };
-        let report: Report = serde_json::from_value(backend.audit_as_operator(&request).await?)?;
-        (records, findings, next) =
-            (records + report.records, findings + report.findings.len() as u64, report.next);
-    }
-    Ok((records, findings))
+/// Returns the name of a trail, whether it is as it was written, and the details.
+fn describe(
+    Verified { name, records, findings, adopted, failure }: Verified,
+) -> (String, bool, String) {
+    let is_good = failure.is_none() && findings.is_empty();
+    let detail =
+        match (failure, findings.len() as u64, adopted.iter().map(|one| one.count).sum::<u64>()) {
+            (Some(failure), ..) => format!("not verified: {failure}"),
+            (None, 0, 0) => format!("{} as they were written", counted(records, "record")),
+            (None, 0, adopted) => format!(
+                "{} as they were written, and {adopted} adopted after a crash",
+                counted(records.saturating_sub(adopted), "record")
+            ),
+            (None, findings, _) => {
+                format!("{}: run `keystead audit verify`", counted(findings, "finding"))
+            }
+        };
+    (name, is_good, detail)
 }

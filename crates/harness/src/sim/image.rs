@@ -42,7 +42,7 @@ impl DiskImage {
         let StoredState { mut view, last_log_term, .. } = self.read()?;
         let (mut new, incarnation) = (self.of_new_node(rng), rng.u64(1..));
         new.metadata.incarnation = Incarnation(incarnation);
-        let begin = BeginIncarnation { incarnation, add_seals: Vec::new() };
+        let begin = BeginIncarnation { incarnation, ..Default::default() };
         apply_new_incarnation(&mut view, begin, now, None)?;
         let keyring = Arc::clone(&self.keyring);
         offline::write(&new.metadata, member, &new.store, keyring, (&view, last_log_term + 1))?;

@@ -84,6 +84,7 @@ fn decode_and_authorise<O: Operation>(
     resources.extend(input.second_target(call));
     authorise(request, &mut resources, O::ACTION, event)?;
     drop(resources);
+    event.is_authorised = true;
     Ok(input)
 }
 

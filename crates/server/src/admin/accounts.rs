@@ -57,20 +57,14 @@ pub(super) async fn revoke_sessions(
     request: proto::RevokeSessionsRequest,
 ) -> Result<proto::RevokeSessionsResponse, Status> {
     let proto::RevokeSessionsRequest { account, of, reached_too, .. } = request;
-    let view = region.view();
-    let role = match &of {
-        Some(Of::Role(name)) => name.parse().ok(),
-        _ => None,
-    };
-    let role = role.and_then(|name| view.role_named(account.parse().ok()?, &name));
-    let reached = role.map(|role| Explainer { region, view: &view }.reachable_roles(role));
-    let reached = reached.unwrap_or_default();
+    let (view, account) = (region.view(), parse_account_id(&account)?);
     let owner = match of {
         None => accounts::SessionOwner::Root,
-        Some(Of::User(name)) => accounts::SessionOwner::User(name),
+        Some(Of::User(name)) => accounts::SessionOwner::User { name, chained: reached_too },
         Some(Of::Role(name)) => accounts::SessionOwner::Role(name),
     };
-    let account = parse_account_id(&account)?;
+    let reached =
+        Explainer { region, view: &view }.reachable_roles(account, &owner).unwrap_or_default();
     concerns_account(account);
     accounts::revoke_sessions(region, account, owner).await.map_err(change_failed)?;
     for role in reached.iter().filter(|_| reached_too) {

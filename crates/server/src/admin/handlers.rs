@@ -531,11 +531,17 @@ impl Admin for AdminService {
         let name = asked.as_ref().map_or("Unknown", keystead_audit_api::Request::event_name);
         let call = self.call(&request, name, &input.region);
         let call = call.with("request", String::from_utf8_lossy(&input.json));
-        call.read(async {
+        let is_handover = matches!(asked, Ok(keystead_audit_api::Request::HandOver { .. }));
+        let answering = async {
             let asked = asked.map_err(|error| Status::invalid_argument(error.to_string()))?;
             let answer = self.served_region(&input.region)?.cloudtrail.execute(asked, None).await;
             Ok(proto::AuditResponse { json: answer.map_err(Status::failed_precondition)? })
-        })
-        .await
+        };
+        if is_handover {
+            return audited::finish(call.begin(false).await?, answering.await)
+                .await
+                .map(Response::new);
+        }
+        call.read(answering).await
     }
 }

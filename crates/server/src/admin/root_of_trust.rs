@@ -271,7 +271,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         let input = request.get_ref();
         let call = self.call(&request, "RotateRoot", &input.region);
-        call.change(async {
+        let rotated = call.change(async {
             let proto::RotateRootRequest { region, id } = input.clone();
             let ServedRegion { server, prepared_seal_changes: prepared, .. } =
                 &**self.served_region(&region)?;
@@ -279,8 +279,11 @@ impl RootOfTrust for AdminService {
                 seals::rotate_root_key(server, prepared, &id).await.map_err(seal_change_failed)?;
             let untold = untold.iter().map(ToString::to_string).collect();
             Ok(proto::RotateRootResponse { untold })
-        })
-        .await
+        });
+        let response = rotated.await?;
+        // So `keystead audit key` prints the new key next. If this fails, a member creates it soon.
+        let _ = self.served_region(&input.region)?.cloudtrail.start_signing().await;
+        Ok(response)
     }
 
     async fn break_glass(

@@ -7,8 +7,9 @@ use keystead_access::authorisation_query::Requester;
 use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_policy::NamedPrincipal;
-use keystead_state::{Role, View};
-use keystead_types::{Principal, RoleId};
+use keystead_region::accounts::SessionOwner;
+use keystead_state::{Role, User, View};
+use keystead_types::{AccountId, Principal, RoleId};
 
 use super::Explainer;
 
@@ -46,21 +47,33 @@ impl Explainer<'_> {
         users.chain(others.map(|other| other.arn().to_string())).chain(named).collect()
     }
 
-    /// Returns the roles that a session of `role` can assume, directly or by role chaining.
-    pub(crate) fn reachable_roles(&self, role: &Arc<Role>) -> Vec<Arc<Role>> {
-        let mut reached = BTreeMap::<RoleId, Arc<Role>>::new();
-        let mut next = vec![role.clone()];
+    /// Returns the roles that `owner` can assume, directly or by role chaining, if it is a user or a role.
+    pub(crate) fn reachable_roles(
+        &self,
+        account: AccountId,
+        owner: &SessionOwner,
+    ) -> Option<Vec<Arc<Role>>> {
+        let (first, own) = match owner {
+            SessionOwner::Root => return None,
+            SessionOwner::User { name, .. } => {
+                (as_principal(self.view.user_named(account, &name.parse().ok()?)?), None)
+            }
+            SessionOwner::Role(name) => {
+                let role = self.view.role_named(account, &name.parse().ok()?)?;
+                (simulated_session(role), Some(role.id))
+            }
+        };
+        let (mut reached, mut next) = (BTreeMap::<RoleId, Arc<Role>>::new(), vec![first]);
         while let Some(from) = next.pop() {
-            let session = simulated_session(&from);
             for other in all_roles(self.view) {
-                let is_new = other.id != role.id && !reached.contains_key(&other.id);
-                if is_new && self.may_assume(&session, other) {
+                let is_new = Some(other.id) != own && !reached.contains_key(&other.id);
+                if is_new && self.may_assume(&from, other) {
                     reached.insert(other.id, other.clone());
-                    next.push(other.clone());
+                    next.push(simulated_session(other));
                 }
             }
         }
-        reached.into_values().collect()
+        Some(reached.into_values().collect())
     }
 
     pub(crate) fn may_assume(&self, principal: &Principal, role: &Arc<Role>) -> bool {
@@ -84,11 +97,15 @@ impl Explainer<'_> {
 
 pub(super) fn all_roots_and_users(view: &View) -> impl Iterator<Item = Principal> {
     view.accounts().flat_map(|account| {
-        let users = view.users_of(account.id, None).map(|user| Principal::User {
-            account: user.account,
-            name: user.arn().path_and_name().into(),
-            id: user.id.to_string().into(),
-        });
+        let users = view.users_of(account.id, None).map(|user| as_principal(user));
         std::iter::once(Principal::Root(account.id)).chain(users)
     })
+}
+
+fn as_principal(user: &User) -> Principal {
+    Principal::User {
+        account: user.account,
+        name: user.arn().path_and_name().into(),
+        id: user.id.to_string().into(),
+    }
 }

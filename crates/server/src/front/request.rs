@@ -27,6 +27,9 @@ const GRPC_REQUEST_ID_HEADER: &str = "keystead-request-id";
 /// Limits concurrent requests. A cancelled request counts until it has finished running.
 const MAX_REQUESTS_PER_CONNECTION: usize = 128;
 
+/// The longest name in DNS, with a port.
+const MAX_HOST_BYTES: usize = 259;
+
 /// The state of one client connection.
 pub struct ConnectionInfo {
     remote_ip: IpAddr,
@@ -42,6 +45,7 @@ impl ConnectionInfo {
         let tls = session.map(|session| TlsDetails {
             tls_version: iana_name(session.protocol_version()),
             cipher_suite: iana_name(session.negotiated_cipher_suite().map(|suite| suite.suite())),
+            client_provided_host_header: None,
         });
         let certificate = session.and_then(|session| session.peer_certificates()?.first());
         let certified = certificate.and_then(client_certificate::parse_identity);
@@ -83,7 +87,10 @@ impl HttpRequest {
         let client = ClientInfo {
             address: origin.address,
             is_secure: origin.used_tls.unwrap_or(info.tls.is_some()),
-            tls: info.tls.clone(),
+            tls: info
+                .tls
+                .clone()
+                .map(|tls| TlsDetails { client_provided_host_header: host_of(&head), ..tls }),
             user_agent: text(header::USER_AGENT),
             referer: text(header::REFERER),
             source_arn: text(const { HeaderName::from_static("x-amz-source-arn") }),
@@ -111,6 +118,15 @@ impl HttpRequest {
 
 pub(super) fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
+}
+
+/// HTTP/2 has the host in the URI.
+fn host_of(head: &Parts) -> Option<AsText<Arc<str>>> {
+    let host = header_text(&head.headers, header::HOST)
+        .or_else(|| Some(head.uri.authority()?.as_str()))?;
+    // The URI may have a user and a password before the host.
+    let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
+    Some(AsText(host[..host.floor_char_boundary(MAX_HOST_BYTES)].into()))
 }
 
 /// Converts rustls's name of a TLS version or cipher suite to the IANA name.

@@ -32,6 +32,9 @@ pub(super) fn is_bookkeeping(command: &Command, operation: &Operation) -> bool {
         | Operation::RecordForwarded(_)
         | Operation::AnchorAudit(_)
         | Operation::ReleaseChanges(_)
+        | Operation::EndTrails(_)
+        | Operation::ReportDelivery(_)
+        | Operation::CountUsage(_)
         | Operation::ConfirmArchived(_) => true,
         _ => false,
     }

@@ -2,11 +2,11 @@
 
 use prost::Message;
 
-use super::{OpResult, done};
+use super::{OpResult, done, trails};
 use crate::key_events::key_events;
 use crate::proto::command::Operation;
 use crate::proto::outcome::Result as OutcomeResult;
-use crate::proto::{self, AnchorRecord, AuditKey, AuditRecord, ChangeRecord, Outcome, Reason};
+use crate::proto::{self, AnchorRecord, AuditKey, ChangeRecord, Outcome, Reason};
 use crate::transition::Transition;
 use crate::view::View;
 
@@ -44,12 +44,17 @@ pub(super) fn record_change(
     outcome.event_id.clone_from(&audit.event_id);
 }
 
-fn current(next: &Transition<'_>) -> AuditRecord {
-    next.view.audit.record.as_deref().cloned().unwrap_or_default()
+/// Ends the use of the signing keys. The members then create new ones, under the new root key.
+pub(super) fn retire_keys(next: &mut Transition<'_>) {
+    let mut record = next.audit_record();
+    let public = |key| AuditKey { sealed_private: Vec::new(), ..key };
+    record.retired_checkpoint_keys.extend(record.checkpoint_key.take().map(public));
+    record.retired_digest_keys.extend(record.digest_key.take().map(public));
+    next.put_audit(record);
 }
 
 pub(super) fn create_keys(next: &mut Transition<'_>, op: &proto::CreateAuditKeys) -> OpResult {
-    let mut record = current(next);
+    let mut record = next.audit_record();
     let dated =
         |key: &Option<AuditKey>| Some(AuditKey { created_ms: next.view.clock.0, ..key.clone()? });
     record.checkpoint_key = record.checkpoint_key.or_else(|| dated(&op.checkpoint_key));
@@ -62,11 +67,14 @@ pub(super) fn anchor(next: &mut Transition<'_>, op: &proto::AnchorAudit) -> OpRe
     if op.stored_through > next.view.audit.last_change() {
         return Err(Reason::Malformed.into());
     }
-    let mut record = current(next);
+    let mut record = next.audit_record();
     let stored = record.stored_through.entry(op.node_id).or_default();
     if *stored < op.stored_through {
         *stored = op.stored_through;
         next.put_audit(record);
+    }
+    if let Some(report) = &op.trail {
+        trails::report(next, op, report);
     }
     for anchor in &op.anchors {
         // A tree never shrinks, so a node whose files were cut cannot hide that.
@@ -88,7 +96,7 @@ pub(super) fn release(next: &mut Transition<'_>, op: &proto::ReleaseChanges) -> 
     if op.through > next.view.audit.last_change() {
         return Err(Reason::Malformed.into());
     }
-    let mut record = current(next);
+    let mut record = next.audit_record();
     for number in record.released_through + 1..=op.through {
         next.remove_change_record(number);
     }

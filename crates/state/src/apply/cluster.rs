@@ -2,7 +2,8 @@
 
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
-use super::{FIRST_VERSION, OpResult, done};
+use super::versions::TRAILS_VERSION;
+use super::{FIRST_VERSION, OpResult, done, trails};
 use crate::model::{AccessKey, Account, ClockLeaps, Cluster, StoredCa};
 use crate::proto::{self, Reason};
 use crate::records;
@@ -49,8 +50,12 @@ pub(super) fn raise_version(
     }
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?;
     if op.version > cluster.version {
+        let begins_trails = cluster.version < TRAILS_VERSION && op.version >= TRAILS_VERSION;
         let cluster = Cluster { version: op.version, ..cluster.clone() };
         next.put_cluster(cluster);
+        if begins_trails {
+            trails::begin(next);
+        }
     }
     Ok(done())
 }

@@ -22,6 +22,8 @@ mod root_of_trust;
 mod rotation;
 mod salvage;
 mod tags;
+mod trails;
+mod usage;
 mod versions;
 
 use execution::{
@@ -41,7 +43,7 @@ use crate::view::View;
 pub use versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
     IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
-    required_version,
+    TRAILS_VERSION, required_version,
 };
 
 #[derive(Debug)]
@@ -167,6 +169,9 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::CreateAuditKeys(op) => audit::create_keys(next, op),
         Operation::AnchorAudit(op) => audit::anchor(next, op),
         Operation::ReleaseChanges(op) => audit::release(next, op),
+        Operation::EndTrails(op) => trails::end(next, op),
+        Operation::ReportDelivery(op) => trails::report_delivery(next, op),
+        Operation::CountUsage(op) => usage::count(next, op),
         Operation::ConfirmTime(op) => clock::confirm(next, op),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),

@@ -4,8 +4,8 @@ use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
-use super::versions::ATOMIC_REWRAP_VERSION;
-use super::{OpResult, done, iam, parse_key_id};
+use super::versions::{ATOMIC_REWRAP_VERSION, TRAILS_VERSION};
+use super::{OpResult, audit, done, iam, parse_key_id, trails};
 use crate::model::{Cluster, DomainKey, Key, WrappedRootKey};
 use crate::proto::{self, Reason};
 use crate::records;
@@ -58,6 +58,9 @@ pub(super) fn rotate_root_key(next: &mut Transition<'_>, op: &proto::RotateRoot)
         let (created, index) = since.unwrap_or((now, index));
         next.put_domain_key(DomainKey { created, added_at_index: index, ..key });
     }
+    if next.view.cluster_version() >= TRAILS_VERSION {
+        audit::retire_keys(next);
+    }
     Ok(done())
 }
 
@@ -98,6 +101,9 @@ pub(super) fn begin_incarnation(
     let sealed_roots = updated_wrapped_root_keys(&cluster.wrapped_root_keys, &[], &op.add_seals);
     next.put_cluster(Cluster { incarnation, wrapped_root_keys: sealed_roots, ..cluster });
     iam::sessions::revoke_all(next);
+    if next.view.cluster_version() >= TRAILS_VERSION {
+        trails::end_incarnation(next, op);
+    }
     let reprieved = next.view.clock.plus(DELETION_GRACE_MS);
     let due: Vec<_> = next.view.deletion_dates_reached(reprieved).collect();
     for id in due {

@@ -45,6 +45,9 @@ pub const PRESIGNED_RETRY_VERSION: u32 = 11;
 pub const SALVAGE_VERSION: u32 = 11;
 /// From this cluster version, new key material can wait for the archive.
 pub const STRICT_ARCHIVE_VERSION: u32 = 11;
+/// From this cluster version, the state lists the members' trails and counts key usage, and a new root
+/// key retires the keys that sign the trail.
+pub const TRAILS_VERSION: u32 = 11;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -57,6 +60,11 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::ConfirmTime(_) | Operation::ResetTime(_) => CLOCK_LEAP_VERSION,
         Operation::SalvageKey(_) => SALVAGE_VERSION,
         Operation::SetStrictArchive(_) | Operation::ConfirmArchived(_) => STRICT_ARCHIVE_VERSION,
+        Operation::EndTrails(_) | Operation::ReportDelivery(_) | Operation::CountUsage(_) => {
+            TRAILS_VERSION
+        }
+        Operation::AnchorAudit(op) if op.trail.is_some() => TRAILS_VERSION,
+        Operation::RevokeSessions(op) if op.chained => TRAILS_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

@@ -5,10 +5,17 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::Transition;
-use crate::proto::{AnchorRecord, AuditRecord, ChangeRecord};
-use crate::rows;
+use crate::proto::{
+    AnchorRecord, AuditRecord, ChangeRecord, DeliveryRecord, TrailRecord, UsageRecord,
+};
+use crate::rows::{self, UsageRow};
 
 impl Transition<'_> {
+    /// Returns a copy of the record, for `put_audit`.
+    pub(crate) fn audit_record(&self) -> AuditRecord {
+        self.view.audit.record.as_deref().cloned().unwrap_or_default()
+    }
+
     pub(crate) fn put_audit(&mut self, record: AuditRecord) {
         let old = self.view.audit.record.as_ref().map(|old| old.encode_to_vec());
         self.put_row(rows::audit(), old, record.encode_to_vec());
@@ -40,5 +47,48 @@ impl Transition<'_> {
         let old = self.view.audit.anchors.get(origin).map(|old| old.encode_to_vec());
         self.delete_row(rows::anchor(origin), old);
         self.view.audit.anchors.remove_mut(origin);
+    }
+
+    pub(crate) fn put_trail(&mut self, trail: TrailRecord) {
+        let old = self.view.audit.trail(&trail.origin).map(Message::encode_to_vec);
+        self.put_row(rows::trail(&trail.origin), old, trail.encode_to_vec());
+        self.view.audit.trails.insert_mut(trail.origin.clone(), Arc::new(trail));
+    }
+
+    pub(crate) fn put_delivery(&mut self, delivery: DeliveryRecord) {
+        let old = self.view.audit.delivery(&delivery.origin).map(Message::encode_to_vec);
+        self.put_row(rows::delivery(&delivery.origin), old, delivery.encode_to_vec());
+        self.view.audit.deliveries.insert_mut(delivery.origin.clone(), Arc::new(delivery));
+    }
+
+    pub(crate) fn remove_trail(&mut self, origin: &str) {
+        let old = self.view.audit.trail(origin).map(Message::encode_to_vec);
+        self.delete_row(rows::trail(origin), old);
+        self.view.audit.trails.remove_mut(origin);
+        if let Some(old) = self.view.audit.delivery(origin).map(Message::encode_to_vec) {
+            self.delete_row(rows::delivery(origin), Some(old));
+            self.view.audit.deliveries.remove_mut(origin);
+        }
+    }
+
+    pub(crate) fn put_usage(&mut self, row: UsageRow, record: &UsageRecord) {
+        let (usage, encoded) = (&mut self.view.audit.usage, record.encode_to_vec());
+        let old = usage.rows.get(&row).map(|old| old.to_vec());
+        if old.is_none() {
+            usage.rows_by_period.insert_mut(row.period, usage.rows_in(row.period) + 1);
+        }
+        usage.rows.insert_mut(row, encoded[..].into());
+        self.put_row(rows::usage(&row), old, encoded);
+    }
+
+    pub(crate) fn remove_usage(&mut self, row: UsageRow) {
+        let usage = &mut self.view.audit.usage;
+        let Some(old) = usage.rows.get(&row).map(|old| old.to_vec()) else { return };
+        usage.rows.remove_mut(&row);
+        match usage.rows_in(row.period) - 1 {
+            0 => _ = usage.rows_by_period.remove_mut(&row.period),
+            left => usage.rows_by_period.insert_mut(row.period, left),
+        }
+        self.delete_row(rows::usage(&row), Some(old));
     }
 }

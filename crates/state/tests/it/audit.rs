@@ -92,6 +92,7 @@ fn an_anchor_never_shrinks() {
         let anchors =
             vec![proto::AnchorRecord { origin: "tree".into(), size, ..Default::default() }];
         replica.run(Operation::AnchorAudit(proto::AnchorAudit {
+            trail: None,
             node_id: NODE,
             stored_through: 0,
             anchors,

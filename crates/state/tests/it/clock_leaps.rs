@@ -83,7 +83,7 @@ fn commands_that_name_the_same_leap_count_it_once() {
 #[test]
 fn a_recovery_with_a_wrong_clock_shortens_no_waiting_period() {
     let mut replica = with_doomed_key(30);
-    let begin = proto::BeginIncarnation { incarnation: 1, add_seals: Vec::new() };
+    let begin = proto::BeginIncarnation { incarnation: 1, ..Default::default() };
     let begin = command(replica.view.clock().plus(400 * DAY).0, Operation::BeginIncarnation(begin));
     assert_eq!(replica.apply_command(&Command { leap_ms: u64::MAX, ..begin }), done());
     replica.advance_clock(29 * DAY);

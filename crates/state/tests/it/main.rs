@@ -32,4 +32,5 @@ mod rotation;
 mod salvage;
 mod services;
 mod strict_archive;
+mod usage_counts;
 mod versions;

@@ -256,6 +256,11 @@ fn any_operation() -> impl Strategy<Value = Operation> {
             }
             None => Operation::ConfirmArchived(proto::ConfirmArchived { through: number }),
         }),
+        1 => any::<[u64; 3]>().prop_map(|[count, first, last]| {
+            let days = vec![proto::DayCount { count, first, last }];
+            let counts = vec![proto::UsageRecord { days, ..Default::default() }];
+            Operation::CountUsage(proto::CountUsage { counts, ..Default::default() })
+        }),
         1 => any_record_key_uses(),
         1 => (any::<u64>(), any::<u64>()).prop_map(|(node_id, through)| {
             Operation::RecordErased(proto::RecordErased { node_id, through })

@@ -5,7 +5,7 @@ use keystead_types::UnixMillis;
 use super::entity::{self, put_role_and_mark_stale, put_user_and_mark_stale};
 use super::{OpResult, done, existing_account};
 use crate::apply::Refusal;
-use crate::model::{Account, Role, User};
+use crate::model::{AccessKey, Account, Role, User};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
@@ -21,6 +21,17 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
         (user, "") => {
             let mut user = entity::user_unless_stale(next, at, op.account, user)?;
             user.sessions_valid_after = from;
+            let keys =
+                next.view.access_keys_of(user.account, Some(&user.id)).filter(|_| op.chained);
+            for key in Vec::from_iter(keys.cloned()) {
+                // Each session of a chain records the version of the access key that began it.
+                let (version, rights_removed_at) = (next.index(), next.index());
+                next.put_access_key(AccessKey {
+                    version,
+                    rights_removed_at,
+                    ..AccessKey::clone(&key)
+                });
+            }
             put_user_and_mark_stale(next, user);
         }
         ("", role) => {

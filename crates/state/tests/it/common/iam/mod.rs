@@ -139,7 +139,7 @@ pub fn delete_role_boundary(role: &str) -> Operation {
 /// Revokes the sessions of a user or a role or, if both names are empty, of the account root.
 pub fn revoke_sessions(user: &str, role: &str) -> Operation {
     let (account, user, role) = (OWNER, user.into(), role.into());
-    Operation::RevokeSessions(proto::RevokeSessions { account, user, role })
+    Operation::RevokeSessions(proto::RevokeSessions { account, user, role, chained: false })
 }
 
 pub fn provider_id(number: u8) -> String {

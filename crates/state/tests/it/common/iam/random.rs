@@ -235,6 +235,7 @@ fn role_operation() -> BoxedStrategy<Operation> {
                     trust_policy,
                 }),
                 4 | 5 => Operation::RevokeSessions(proto::RevokeSessions {
+                    chained: false,
                     account,
                     role: if both || user.is_empty() { role } else { String::new() },
                     user,

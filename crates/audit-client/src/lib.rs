@@ -1,0 +1,17 @@
+//! Asks a cluster about its audit trail, for the commands and the console. Every answer comes with its
+//! [`Coverage`].
+#![forbid(unsafe_code)]
+
+mod coverage;
+mod search;
+mod trace;
+mod transport;
+mod usage;
+mod verification;
+
+pub use coverage::Coverage;
+pub use search::{SearchEnd, coverage_since, next_page, search};
+pub use trace::{Change, Credential, Trace, trace};
+pub use transport::{Transport, ask};
+pub use usage::{KeyUsage, UsageQuery, key_usage};
+pub use verification::{Verified, verify_member};

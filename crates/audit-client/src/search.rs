@@ -1,0 +1,58 @@
+//! Pages through a search.
+
+use anyhow::{Result, ensure};
+use keystead_audit_api::{Filter, Request, SECOND_VERSION, Search, Searched, Wanted};
+use keystead_types::RequestId;
+
+use crate::coverage::Coverage;
+use crate::transport::{Transport, ask};
+
+pub struct SearchEnd {
+    pub has_more: bool,
+    pub coverage: Coverage,
+}
+
+/// Returns one page. Moves `search` to the next, and what the page lacks to `coverage`.
+pub async fn next_page(
+    trail: &mut impl Transport,
+    search: &mut Search,
+    coverage: &mut Coverage,
+) -> Result<Searched> {
+    let request = Request::Search(Search { version: SECOND_VERSION, ..search.clone() });
+    let mut searched: Searched = ask(trail, &request).await?;
+    ensure!(
+        searched.version >= SECOND_VERSION || !search.filter.needs_second_version(),
+        "this needs a node of version 0.4.0 or later"
+    );
+    coverage.add_gaps(searched.page.gaps.drain(..));
+    searched.failures.drain(..).for_each(|failure| coverage.add_failure(failure));
+    (search.after, coverage.has_start) = (searched.page.next, search.since.is_some());
+    Ok(searched)
+}
+
+/// Calls `visit` with each record, up to `limit` of them.
+pub async fn search(
+    trail: &mut impl Transport,
+    mut search: Search,
+    mut limit: usize,
+    mut visit: impl FnMut(&str) -> Result<()>,
+) -> Result<SearchEnd> {
+    let mut coverage = Coverage::default();
+    loop {
+        search.limit = limit;
+        let records = next_page(trail, &mut search, &mut coverage).await?.page.records;
+        records.iter().try_for_each(|found| visit(found.line.trim()))?;
+        limit = limit.saturating_sub(records.len());
+        if search.after.is_none() || limit == 0 {
+            return Ok(SearchEnd { has_more: search.after.is_some(), coverage });
+        }
+    }
+}
+
+/// Returns what any search would lack. It looks for an id that no record has, so it opens every segment
+/// and reads few.
+pub async fn coverage_since(trail: &mut impl Transport, since: Option<u64>) -> Result<Coverage> {
+    let filter = Filter { id: Some(RequestId::new([0; 16]).to_string()), ..Filter::default() };
+    let nothing = Search { filter, since, wanted: Wanted::Gaps, ..Search::default() };
+    Ok(search(trail, nothing, usize::MAX, |_| Ok(())).await?.coverage)
+}

@@ -1,0 +1,18 @@
+//! Tells what an answer may lack.
+
+use anyhow::{Result, ensure};
+use keystead_audit_client::Coverage;
+
+use crate::output::escape_controls;
+use crate::secret::eprint_line;
+
+pub fn print_gaps(coverage: &Coverage) {
+    coverage.sentences().iter().for_each(|sentence| eprint_line(&escape_controls(sentence)));
+}
+
+/// Names the gaps, and fails if the question reaches into one. Call this after the output.
+pub fn require_complete(coverage: &Coverage) -> Result<()> {
+    print_gaps(coverage);
+    ensure!(coverage.is_complete(), "the result may be incomplete, for the reasons above");
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! `keystead cluster remove`: hands the member's audit trail over, and then removes it.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
+use keystead_audit_api::{HandOverStep, HandedOver, Request};
+use keystead_audit_client::ask;
+
+use crate::arguments::NodeArguments;
+use crate::audit::source::Source;
+use crate::output::escape_controls;
+use crate::secret::eprint_line;
+
+/// A step ends after this many rounds that have left no less than an earlier one.
+const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 20;
+const ATTEMPTS: usize = 3;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+pub async fn run(node: &NodeArguments, member: &str) -> Result<()> {
+    let mut trail = Source::Operator(node.connect().await?, String::new());
+    let copied = take_step(&mut trail, member, HandOverStep::Copy).await;
+    if copied.is_unknown {
+        return remove(node, member).await;
+    }
+    // Even without an heir, this saves the member's counts and delivers its last records.
+    let closed = take_step(&mut trail, member, HandOverStep::Close).await;
+    let result = match copied.failure {
+        None => take_step(&mut trail, member, HandOverStep::Finish).await,
+        failure => HandedOver { failure, ..closed },
+    };
+    if let Err(error) = remove(node, member).await {
+        take_step(&mut trail, member, HandOverStep::Cancel).await;
+        return Err(error);
+    }
+    eprint_line(&escape_controls(&match (result.failure, result.at_risk) {
+        (None, _) => format!("Member {} now has the audit trail of {member}.", result.heir),
+        (Some(cause), None) => format!(
+            "The audit trail of {member} was not handed over: {cause}. S3 has its records, if it had any."
+        ),
+        (Some(cause), Some(records)) => format!(
+            "warning: the audit trail of {member} was not handed over: {cause}. Unless you copy its \
+             audit directory into `inherited` of a member's, {records} are lost, except for changes."
+        ),
+    }));
+    Ok(())
+}
+
+async fn remove(node: &NodeArguments, member: &str) -> Result<()> {
+    let request = proto::RemoveRequest { region: String::new(), node: member.to_owned() };
+    node.connect().await?.api().remove(request).await.into_message()?;
+    Ok(())
+}
+
+/// Repeats a step until it is done or has failed.
+async fn take_step(trail: &mut Source, member: &str, step: HandOverStep) -> HandedOver {
+    let (request, mut least, mut idle_rounds) =
+        (Request::HandOver { member: member.to_owned(), step }, u64::MAX, 0);
+    let mut failures = 0;
+    loop {
+        let answer = ask(trail, &request).await.unwrap_or_else(|error| {
+            let is_too_old = error.to_string().contains("unknown variant");
+            let cause = if is_too_old {
+                "that needs version 0.4.0".to_owned()
+            } else {
+                format!("{error:#}")
+            };
+            HandedOver {
+                failure: Some(cause),
+                at_risk: Some("its records".to_owned()),
+                ..HandedOver::default()
+            }
+        });
+        failures += usize::from(answer.failure.is_some());
+        if answer.failure.is_some() && !answer.is_unknown && failures < ATTEMPTS {
+            tokio::time::sleep(RETRY_DELAY).await;
+            continue;
+        }
+        if answer.bytes_left == 0 {
+            return answer;
+        }
+        idle_rounds += usize::from(answer.bytes_left >= least);
+        if idle_rounds > MAX_ROUNDS_WITHOUT_PROGRESS {
+            return HandedOver {
+                failure: Some("it grows faster than it can be copied".to_owned()),
+                ..answer
+            };
+        }
+        least = least.min(answer.bytes_left);
+        if least >> 20 > 0 {
+            eprint_line(&format!(
+                "Copying its audit trail: {} MiB are left.",
+                answer.bytes_left >> 20
+            ));
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Reads from S3 the records that no member has. The replicated state has the hash of each chain's last
+//! digest, and a digest has those of its log files and of the digest before it. So the bucket needs no
+//! trust, and an object that was changed or removed becomes a gap.
+
+use std::collections::{HashMap, VecDeque};
+use std::io::{self, Read};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use flate2::read::GzDecoder;
+use keystead_audit_store::{
+    DISORDER_SECONDS, Field, Gap, Missing, Page, Query, Redaction, Search, Span, Term,
+    log_file_to_lines,
+};
+use keystead_crypto::digest::sha256;
+use keystead_lifecycle::backup::S3Location;
+use keystead_lifecycle::s3::Bucket;
+use keystead_state::View;
+use keystead_state::proto::{DeliveryRecord, DigestLink};
+use keystead_types::{UnixMillis, lower_hex};
+use serde_json::Value;
+use tokio::sync::OnceCell;
+
+/// How long one page reads, and how long it waits for one object.
+const READ_TIME: Duration = Duration::from_secs(3);
+const OBJECT_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_OBJECT_BYTES: u64 = 32 << 20;
+const MAX_CACHED_DIGESTS: usize = 200_000;
+/// The next page usually begins within the last log files of this one.
+const MAX_CACHED_FILES: usize = 3;
+
+pub(crate) struct Delivered {
+    location: S3Location,
+    bucket: OnceCell<Bucket>,
+    cache: Mutex<Cache>,
+}
+
+/// By the hashes of the objects.
+#[derive(Default)]
+struct Cache {
+    digests: HashMap<String, Arc<Digest>>,
+    files: VecDeque<(String, Arc<Vec<u8>>)>,
+}
+
+struct Digest {
+    time: u64,
+    previous: Option<DigestLink>,
+    files: Vec<(Span, DigestLink)>,
+}
+
+impl Delivered {
+    pub fn new(location: S3Location) -> Self {
+        Self { location, bucket: OnceCell::new(), cache: Mutex::default() }
+    }
+
+    pub async fn bucket(&self) -> io::Result<&Bucket> {
+        self.bucket.get_or_try_init(|| Bucket::open(&self.location)).await
+    }
+
+    /// Adds to the members' page what S3 has of `missing`, and the rest as gaps. Without a redaction it
+    /// reads only digests. Only a query with a start reads what has expired, which may be years.
+    pub async fn complete(
+        &self,
+        mut page: Page,
+        (query, redaction): (&Query, Option<Redaction>),
+        (view, expiry): (&View, u64),
+        missing: Vec<Missing>,
+    ) -> Page {
+        let (deadline, mut files) = (Instant::now() + READ_TIME, Vec::new());
+        if query.after.is_none() && self.cache().digests.len() > MAX_CACHED_DIGESTS / 2 {
+            // Earlier searches must leave this one room.
+            self.cache().digests.clear();
+        }
+        let (period, mut outage) = (query.span_until(page.next), None);
+        for Missing { gap, records } in
+            missing.into_iter().filter(|one| one.gap.span().overlaps(period))
+        {
+            let is_wanted = query.since.is_some() || !(gap.is_expired || gap.until < expiry);
+            let delivery = records
+                .and_then(|(origin, numbers)| Some((view.audit().delivery(&origin)?, numbers)));
+            let has_some = |(one, numbers): &(&DeliveryRecord, Range<u64>)| {
+                one.first < numbers.end && numbers.start < one.end
+            };
+            let Some((delivery, numbers)) = delivery.filter(has_some).filter(|_| is_wanted) else {
+                page.gaps.push(gap);
+                continue;
+            };
+            if numbers.start < delivery.first {
+                let until = gap.until.min(delivery.since.saturating_add(DISORDER_SECONDS));
+                page.gaps.push(Gap { until, ..gap.clone() });
+            }
+            if numbers.end > delivery.end {
+                let since = gap.since.max(delivery.until.saturating_sub(DISORDER_SECONDS));
+                page.gaps.push(Gap { since, ..gap.clone() });
+            }
+            let (since, until) =
+                (gap.since.max(delivery.skipped_since), gap.until.min(delivery.skipped_until));
+            page.gaps.extend((since <= until).then(|| Gap { since, until, ..gap.clone() }));
+            let wanted = Span {
+                earliest: gap.since.max(period.earliest),
+                latest: gap.until.min(period.latest),
+            };
+            for (_, last) in delivery.digests.iter().filter(|(account, _)| admits(query, account)) {
+                let mut found = Vec::new();
+                match self.list(last, wanted, (deadline, &mut outage), &mut found).await {
+                    Ok(true) => {}
+                    // The digests so far are in the cache, so the same page gets further next time.
+                    Ok(false) => {
+                        return Page {
+                            next: Some(query.after.unwrap_or_default()),
+                            ..Page::default()
+                        };
+                    }
+                    Err(error) => page.gaps.push(unreadable(&gap, gap.span(), &error)),
+                }
+                files.extend(found.into_iter().map(|(span, file)| (span, file, gap.clone())));
+            }
+        }
+        let Some(redaction) = redaction else { return page };
+        files.sort_by_key(|(span, ..)| query.start_of(*span));
+        let first = files.first().map(|(span, ..)| query.start_of(*span));
+        for (span, file, gap) in files {
+            let start = query.start_of(span);
+            if page.next.is_some_and(|next| next < start) {
+                break;
+            }
+            let reached = start.end_of_previous_second();
+            if Some(start) > first
+                && reached > query.after
+                && Instant::now() > deadline
+                && outage.is_none()
+            {
+                return Page { next: reached, ..page };
+            }
+            match self.search_file(&file, (query.clone(), redaction), &mut outage).await {
+                Ok(found) => page = Page::merge(query, vec![page, found]),
+                Err(error) => page.gaps.push(unreadable(&gap, span, &error)),
+            }
+        }
+        page
+    }
+
+    /// Walks a chain back, and collects the log files of a period. Returns whether it got to the end.
+    async fn list(
+        &self,
+        last: &DigestLink,
+        period: Span,
+        (deadline, outage): (Instant, &mut Option<String>),
+        files: &mut Vec<(Span, DigestLink)>,
+    ) -> io::Result<bool> {
+        let mut next = Some(last.clone());
+        while let Some(link) = next {
+            let cached = self.cache().digests.get(&link.hash).cloned();
+            let is_new = cached.is_none();
+            let digest = match cached {
+                Some(digest) => digest,
+                None => self.read_digest(&link, outage).await?,
+            };
+            if is_new && Instant::now() > deadline {
+                return Ok(false);
+            }
+            files.extend(digest.files.iter().filter(|(span, _)| span.overlaps(period)).cloned());
+            next = digest.previous.clone().filter(|_| digest.time >= period.earliest);
+        }
+        Ok(true)
+    }
+
+    async fn read_digest(
+        &self,
+        link: &DigestLink,
+        outage: &mut Option<String>,
+    ) -> io::Result<Arc<Digest>> {
+        let json: Value = serde_json::from_slice(&unpack(link, &self.get(link, outage).await?)?)?;
+        let time = |text: &Value| text.as_str()?.parse().ok().map(UnixMillis::seconds);
+        let link_of = |object: &Value, hash: &Value| {
+            Some(DigestLink {
+                object: object.as_str()?.to_owned(),
+                hash: hash.as_str()?.to_owned(),
+            })
+        };
+        let files = json["logFiles"].as_array().into_iter().flatten().filter_map(|file| {
+            let span = Span {
+                earliest: time(&file["oldestEventTime"]).unwrap_or(0),
+                latest: time(&file["newestEventTime"]).unwrap_or(u64::MAX),
+            };
+            Some((span, link_of(&file["s3Object"], &file["hashValue"])?))
+        });
+        let digest = Arc::new(Digest {
+            time: time(&json["digestEndTime"]).unwrap_or(u64::MAX),
+            previous: link_of(&json["previousDigestS3Object"], &json["previousDigestHashValue"]),
+            files: files.collect(),
+        });
+        let digests = &mut self.cache().digests;
+        if digests.len() >= MAX_CACHED_DIGESTS {
+            digests.clear();
+            let cause = outage.insert(
+                "the period has too many digests; name an account, or use --file".to_owned(),
+            );
+            return Err(io::Error::other(cause.clone()));
+        }
+        digests.insert(link.hash.clone(), digest.clone());
+        Ok(digest)
+    }
+
+    async fn search_file(
+        &self,
+        file: &DigestLink,
+        (query, redaction): (Query, Redaction),
+        outage: &mut Option<String>,
+    ) -> io::Result<Page> {
+        let cached = self
+            .cache()
+            .files
+            .iter()
+            .find(|(hash, _)| *hash == file.hash)
+            .map(|(_, bytes)| bytes.clone());
+        // A first page always asks the bucket, so that it notices a loss there.
+        let gzipped = match cached.filter(|_| query.after.is_some()) {
+            Some(bytes) => bytes,
+            None => Arc::new(self.get(file, outage).await?),
+        };
+        let (link, bytes) = (file.clone(), gzipped.clone());
+        let searching = tokio::task::spawn_blocking(move || {
+            let (mut search, mut lines) =
+                (Search::new(&query).with_redaction(redaction), Vec::new());
+            log_file_to_lines(&unpack(&link, &bytes)?[..], &mut lines)?;
+            search.add_lines(&lines);
+            Ok::<_, io::Error>(search.finish(Instant::now()))
+        });
+        let page = searching.await??;
+        let files = &mut self.cache().files;
+        files.retain(|(hash, _)| *hash != file.hash);
+        files.push_front((file.hash.clone(), gzipped));
+        files.truncate(MAX_CACHED_FILES);
+        Ok(page)
+    }
+
+    /// After a failure that is not about one object, `outage` spares the page further attempts.
+    async fn get(&self, link: &DigestLink, outage: &mut Option<String>) -> io::Result<Vec<u8>> {
+        if let Some(cause) = outage {
+            return Err(io::Error::other(cause.clone()));
+        }
+        let name = link.object.strip_prefix(&self.location.prefix);
+        let name = name.ok_or_else(|| io::Error::other("audit.deliver_to has changed"))?;
+        let reading = async { self.bucket().await?.read_head(name, MAX_OBJECT_BYTES).await };
+        let read = tokio::time::timeout(OBJECT_TIMEOUT, reading).await;
+        let read = read.unwrap_or_else(|_| Err(io::Error::other("it does not answer")));
+        read.inspect_err(|error| {
+            *outage = Some(error.to_string()).filter(|text| !text.starts_with("NoSuchKey"))
+        })
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn unpack(link: &DigestLink, gzipped: &[u8]) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    let read = GzDecoder::new(gzipped).take(MAX_OBJECT_BYTES).read_to_end(&mut text);
+    if read.is_err() || lower_hex(&sha256(&text)) != link.hash {
+        return Err(io::Error::other(format!("{} was changed", link.object)));
+    }
+    Ok(text)
+}
+
+/// Returns whether the files of an account may have records for a query.
+fn admits(query: &Query, account: &str) -> bool {
+    !query
+        .conditions
+        .iter()
+        .any(|terms| matches!(&terms[..], [Term(Field::Account, other)] if other != account))
+}
+
+fn unreadable(gap: &Gap, span: Span, error: &io::Error) -> Gap {
+    let cause = format!("they were delivered to S3, but cannot be read there: {error}");
+    Gap { since: span.earliest, until: span.latest, cause, ..gap.clone() }
+}
