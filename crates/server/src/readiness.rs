@@ -130,6 +130,12 @@ impl Readiness {
         if *self.draining.borrow() {
             return Err(NotReady::Draining);
         }
+        // First, because a removed node has also closed its audit trail.
+        if let Some(removed) =
+            self.regions().into_iter().flatten().find(|served| served.enrolment.was_removed())
+        {
+            return Err(NotReady::Removed(removed.server.name().clone()));
+        }
         if let Some(audit) = &self.audit {
             audit.check().await?;
         }
@@ -137,9 +143,6 @@ impl Readiness {
             let ServedRegion { server: region, enrolment, .. } = &**served;
             if let Some(fork) = region.node().fork() {
                 return Err(NotReady::Forked(fork.clone()));
-            }
-            if enrolment.was_removed() {
-                return Err(NotReady::Removed(region.name().clone()));
             }
             if region.node().has_diverged() {
                 return Err(NotReady::Diverged(region.name().clone()));
