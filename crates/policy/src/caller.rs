@@ -1,6 +1,6 @@
 //! Callers, and how `Principal` elements match them.
 
-use keystead_types::{AccountId, PARTITION, Principal};
+use keystead_types::{AccountId, PARTITION, Principal, iam_arn};
 
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
@@ -30,16 +30,12 @@ pub struct Caller {
 
 impl Caller {
     pub fn root(account: AccountId) -> Self {
-        Self::new(CallerKind::Root, Some(account), format!("arn:{PARTITION}:iam::{account}:root"))
+        Self::new(CallerKind::Root, Some(account), iam_arn(account, "root", ""))
     }
 
     /// A user, by path and name without a leading slash, such as `alice` or `team/alice`.
     pub fn user(account: AccountId, name: &str) -> Self {
-        Self::new(
-            CallerKind::User,
-            Some(account),
-            format!("arn:{PARTITION}:iam::{account}:user/{name}"),
-        )
+        Self::new(CallerKind::User, Some(account), iam_arn(account, "user/", name))
     }
 
     /// A role itself, not one of its sessions. `name` is the path and name, as for [`Self::user`].
@@ -50,7 +46,17 @@ impl Caller {
     /// A role session. `role` is the role's path and name, as for [`Self::role`].
     pub fn session(account: AccountId, role: &str, session: &str) -> Self {
         let short = role.rsplit_once('/').map_or(role, |(_, name)| name);
-        let name = format!("arn:{PARTITION}:sts::{account}:assumed-role/{short}/{session}");
+        let name = [
+            "arn:",
+            PARTITION,
+            ":sts::",
+            account.text().as_str(),
+            ":assumed-role/",
+            short,
+            "/",
+            session,
+        ]
+        .concat();
         Self::new(CallerKind::Session { role: role_arn(account, role) }, Some(account), name)
     }
 
@@ -131,7 +137,7 @@ impl From<&Principal> for Caller {
 }
 
 fn role_arn(account: AccountId, name: &str) -> String {
-    format!("arn:{PARTITION}:iam::{account}:role/{name}")
+    iam_arn(account, "role/", name)
 }
 
 /// How specifically a policy's principal matches a caller, from weakest to strongest.

@@ -56,14 +56,20 @@ pub struct KeyArn {
     pub id: KeyId,
 }
 
-impl fmt::Display for KeyArn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl KeyArn {
+    pub fn text(&self) -> ShortText<112> {
         // The name of a Region has at most 32 bytes.
-        let mut text = ShortText::<112>::new();
+        let mut text = ShortText::new();
         text.push("arn:").push(PARTITION).push(":kms:").push(self.region.as_str()).push(":");
         self.account.append_to(&mut text);
         self.id.append_to(text.push(":key/"));
-        text.fmt(f)
+        text
+    }
+}
+
+impl fmt::Display for KeyArn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text().fmt(f)
     }
 }
 

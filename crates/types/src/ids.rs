@@ -56,6 +56,12 @@ impl AccountId {
         self.0
     }
 
+    pub fn text(self) -> ShortText<12> {
+        let mut text = ShortText::new();
+        self.append_to(&mut text);
+        text
+    }
+
     pub(crate) fn append_to<const N: usize>(self, text: &mut ShortText<N>) {
         if self == Self::AWS {
             text.push("aws")
@@ -67,9 +73,7 @@ impl AccountId {
 
 impl fmt::Display for AccountId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = ShortText::<12>::new();
-        self.append_to(&mut text);
-        text.fmt(f)
+        self.text().fmt(f)
     }
 }
 
@@ -256,6 +260,18 @@ impl AccessKeyId {
 
 text_type!(AccessKeyId);
 
+impl std::borrow::Borrow<str> for AccessKeyId {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<AccessKeyId> for Arc<str> {
+    fn from(id: AccessKeyId) -> Self {
+        id.0
+    }
+}
+
 impl FromStr for AccessKeyId {
     type Err = InvalidIdentifier;
 
@@ -288,11 +304,17 @@ macro_rules! uuid_type {
             pub fn bytes(&self) -> &[u8; 16] {
                 &self.0
             }
+
+            pub fn text(&self) -> ShortText<UUID_LEN> {
+                let mut text = ShortText::new();
+                text.push_uuid(&self.0);
+                text
+            }
         }
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                ShortText::<UUID_LEN>::new().push_uuid(&self.0).fmt(f)
+                self.text().fmt(f)
             }
         }
 
@@ -363,20 +385,19 @@ fn parse_uuid(text: &str) -> Option<[u8; 16]> {
         return None;
     }
     let mut digits = [0; 32];
-    let mut rest = text.iter().enumerate().filter(|(at, _)| !UUID_HYPHENS.contains(at));
-    for digit in &mut digits {
-        *digit = *rest.next()?.1;
+    for (hyphens, group) in [0..8, 8..12, 12..16, 16..20, 20..32].into_iter().enumerate() {
+        digits[group.clone()].copy_from_slice(&text[group.start + hyphens..group.end + hyphens]);
     }
     parse_lower_hex(&digits)
 }
 
 fn parse_lower_hex<const N: usize>(digits: &[u8]) -> Option<[u8; N]> {
-    if digits.iter().any(u8::is_ascii_uppercase) {
-        return None;
-    }
-    let mut bytes = [0; N];
-    hex::decode_to_slice(digits, &mut bytes).ok()?;
-    Some(bytes)
+    let digits = Some(digits).filter(|digits| digits.len() == 2 * N)?;
+    // Without branches, the compiler handles many digits at once.
+    let is_hex =
+        digits.iter().fold(true, |all, digit| all & matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+    let value = |digit: u8| (digit & 15) + 9 * (digit >> 6);
+    is_hex.then(|| std::array::from_fn(|at| value(digits[2 * at]) << 4 | value(digits[2 * at + 1])))
 }
 
 #[cfg(test)]

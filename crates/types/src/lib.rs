@@ -31,6 +31,7 @@ pub use ids::{
 };
 pub use network::IpNetwork;
 pub use oidc::{Issuer, OidcProviderArn};
-pub use principal::{Principal, RootOrUserArn, SessionArn, SessionName};
+pub use principal::{Principal, RootOrUserArn, SessionArn, SessionName, iam_arn};
 pub use service::ServiceName;
+pub use short_text::{ShortText, hash_text};
 pub use time::UnixMillis;

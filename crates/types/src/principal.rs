@@ -4,7 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::{AccountId, Arn, IamArn, InvalidIdentifier, PARTITION, RoleName, ServiceName};
+use crate::{
+    AccountId, Arn, IamArn, InvalidIdentifier, PARTITION, RoleName, ServiceName, ShortText,
+};
 
 /// An authenticated principal, of one of AWS's principal types.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,9 +64,11 @@ impl Principal {
     /// user id, `role id:session name` (role session) or `account id:name` (federated user).
     pub fn unique_id(&self) -> String {
         match self {
-            Self::Root(account) | Self::Service { account, .. } => account.to_string(),
+            Self::Root(account) | Self::Service { account, .. } => {
+                account.text().as_str().to_owned()
+            }
             Self::User { id, .. } => id.to_string(),
-            Self::Session { id, session, .. } => format!("{id}:{session}"),
+            Self::Session { id, session, .. } => [id, ":", session].concat(),
             Self::Federated { account, name, .. } => format!("{account}:{name}"),
         }
     }
@@ -107,9 +111,7 @@ impl Principal {
 
     pub fn role_arn(&self) -> Option<String> {
         match self {
-            Self::Session { account, role, .. } => {
-                Some(format!("arn:{PARTITION}:iam::{account}:role/{role}"))
-            }
+            Self::Session { account, role, .. } => Some(iam_arn(*account, "role/", role)),
             _ => None,
         }
     }
@@ -153,6 +155,13 @@ impl Principal {
     }
 }
 
+/// Returns `arn:aws:iam::ACCOUNT:`, followed by `kind` and `name`.
+pub fn iam_arn(account: AccountId, kind: &str, name: &str) -> String {
+    let mut arn = String::with_capacity(32 + kind.len() + name.len());
+    arn.extend(["arn:", PARTITION, ":iam::", account.text().as_str(), ":", kind, name]);
+    arn
+}
+
 fn without_path(name: &str) -> &str {
     name.rsplit_once('/').map_or(name, |(_, name)| name)
 }
@@ -160,20 +169,19 @@ fn without_path(name: &str) -> &str {
 /// Formats the principal's ARN, or the name of a service.
 impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Root(account) => write!(f, "arn:{PARTITION}:iam::{account}:root"),
-            Self::User { account, name, .. } => {
-                write!(f, "arn:{PARTITION}:iam::{account}:user/{name}")
+        let (service, resource): (_, &[&str]) = match self {
+            Self::Root(_) => (":iam::", &[":root"]),
+            Self::User { name, .. } => (":iam::", &[":user/", name]),
+            Self::Session { role, session, .. } => {
+                (":sts::", &[":assumed-role/", without_path(role), "/", session])
             }
-            Self::Session { account, role, session, .. } => {
-                let role = without_path(role);
-                write!(f, "arn:{PARTITION}:sts::{account}:assumed-role/{role}/{session}")
-            }
-            Self::Federated { account, name, .. } => {
-                write!(f, "arn:{PARTITION}:sts::{account}:federated-user/{name}")
-            }
-            Self::Service { name, .. } => name.fmt(f),
-        }
+            Self::Federated { name, .. } => (":sts::", &[":federated-user/", name]),
+            Self::Service { name, .. } => return name.fmt(f),
+        };
+        let mut start = ShortText::<32>::new();
+        self.account().append_to(start.push("arn:").push(PARTITION).push(service));
+        start.fmt(f)?;
+        resource.iter().try_for_each(|part| f.write_str(part))
     }
 }
 

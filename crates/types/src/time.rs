@@ -33,17 +33,22 @@ impl UnixMillis {
         OffsetDateTime::from_unix_timestamp_nanos(nanos)
             .unwrap_or(::time::macros::datetime!(9999-12-31 23:59:59 UTC))
     }
-}
 
-/// Formats as RFC 3339 in UTC with whole seconds, like CloudTrail's `eventTime`.
-impl fmt::Display for UnixMillis {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Formats as RFC 3339 in UTC with whole seconds, like CloudTrail's `eventTime`.
+    pub fn text(self) -> ShortText<20> {
         let utc = self.to_utc();
         let ((year, month, day), (hour, minute, second)) = (utc.to_calendar_date(), utc.to_hms());
-        let mut text = ShortText::<20>::new();
+        let mut text = ShortText::new();
         text.push_digits(year.unsigned_abs(), 4).push("-").push_digits(u8::from(month), 2);
         text.push("-").push_digits(day, 2).push("T").push_digits(hour, 2);
-        text.push(":").push_digits(minute, 2).push(":").push_digits(second, 2).push("Z").fmt(f)
+        text.push(":").push_digits(minute, 2).push(":").push_digits(second, 2).push("Z");
+        text
+    }
+}
+
+impl fmt::Display for UnixMillis {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text().fmt(f)
     }
 }
 
