@@ -11,7 +11,7 @@ use keystead_sigv4::{
 };
 use keystead_state::{AccessKey, View};
 use keystead_types::{
-    AccessKeyId, AccountId, IamArn, Principal, RootOrUserArn, ServiceName, UnixMillis, UserId,
+    AccountId, IamArn, Principal, RootOrUserArn, ServiceName, UnixMillis, UserId,
 };
 use zeroize::Zeroizing;
 
@@ -117,7 +117,7 @@ fn believe_caller(
     if let Some((session, _)) = token.and_then(|token| decrypt_session(region, token).ok()) {
         return session_caller(request.arrived_at, view, session);
     }
-    if access_key_id.parse().is_ok_and(|id| view.access_key(&id).is_some()) {
+    if view.access_key_by_text(access_key_id).is_some() {
         return access_key_caller(view, active_access_key(view, access_key_id)?);
     }
     Ok(Caller {
@@ -169,9 +169,8 @@ fn verify_signature(
     other_regions: &[&str],
 ) -> Result<Caller, AuthenticationError> {
     let authorization = sigv4::parse(signed)?;
-    let mut regions = vec![signer.region.name().as_str()];
-    regions.extend_from_slice(other_regions);
-    let services = [service];
+    let other = other_regions.iter().copied().find(|name| *name == authorization.region);
+    let (regions, services) = ([other.unwrap_or(signer.region.name().as_str())], [service]);
     let expect = ExpectedScope::new(&regions, &services);
     authorization.check(signer.time, &expect)?;
     signer.identify(&authorization, |key| {
@@ -387,8 +386,7 @@ fn session_caller(time: UnixMillis, view: &View, session: Session) -> Result<Cal
 }
 
 fn active_access_key<'a>(view: &'a View, id: &str) -> Result<&'a AccessKey, Rejection> {
-    let id: AccessKeyId = id.parse().map_err(|_| Rejection::InvalidToken)?;
-    match view.access_key(&id) {
+    match view.access_key_by_text(id) {
         Some(credential) if credential.active => Ok(credential),
         _ => Err(Rejection::InvalidToken),
     }

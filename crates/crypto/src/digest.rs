@@ -14,8 +14,20 @@ pub fn sha384(data: &[u8]) -> [u8; 48] {
 
 /// HMAC-SHA-256 of `data` under `key`, which may have any length.
 pub fn hmac_sha256(key: &[u8], data: &[u8]) -> [u8; 32] {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, key);
-    to_array(fips::compute(Service::Hmac, || hmac::sign(&key, data)).as_ref())
+    HmacSha256Key::new(key).sign(data)
+}
+
+/// A key for HMAC-SHA-256 whose padded blocks are hashed once. The library erases it when it is dropped.
+pub struct HmacSha256Key(hmac::Key);
+
+impl HmacSha256Key {
+    pub fn new(key: &[u8]) -> Self {
+        Self(hmac::Key::new(hmac::HMAC_SHA256, key))
+    }
+
+    pub fn sign(&self, data: &[u8]) -> [u8; 32] {
+        to_array(fips::compute(Service::Hmac, || hmac::sign(&self.0, data)).as_ref())
+    }
 }
 
 pub(crate) fn sha512(data: &[u8]) -> [u8; 64] {

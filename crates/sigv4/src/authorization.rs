@@ -2,17 +2,27 @@
 
 use crate::date::{AmzDate, format_iso_basic};
 use crate::rejection::{MAX_SIGNED_HEADERS, truncate_for_error};
+use crate::request::header_value_text;
 use crate::{
     ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, QuerySignature, Rejection, Request,
     SCOPE_TERMINATOR,
 };
-use http::HeaderMap;
+use http::header::{AUTHORIZATION, DATE, HOST};
+use http::{HeaderMap, HeaderName};
 use keystead_types::UnixMillis;
+use smallvec::SmallVec;
 
 /// The maximum length of an `Authorization` or date header in bytes, enough for 100 header names.
 const MAX_HEADER_BYTES: usize = 8 * 1024;
 /// Longest session token, in bytes; AWS's are below 4 KiB.
 const MAX_TOKEN_BYTES: usize = 16 * 1024;
+
+static AUTHORIZATION_HEADER: HeaderName = AUTHORIZATION;
+static DATE_HEADER: HeaderName = DATE;
+static AMZ_DATE_HEADER: HeaderName = HeaderName::from_static(AmzDate::HEADER);
+static TOKEN_HEADER: HeaderName = HeaderName::from_static("x-amz-security-token");
+
+type HeaderNames<'a> = SmallVec<[&'a str; 10]>;
 
 /// A parsed `Authorization` header with the request's date and session token. None of it can be
 /// trusted until the signature is verified.
@@ -26,7 +36,7 @@ pub struct Authorization<'a> {
     /// Service of the credential scope.
     pub service: &'a str,
     /// Names of the signed headers: lower case, strictly ascending.
-    pub signed_headers: Vec<&'a str>,
+    pub signed_headers: HeaderNames<'a>,
     /// The signature as sent. A valid one has 64 hexadecimal digits.
     pub signature: &'a str,
     /// `X-Amz-Security-Token`, if any.
@@ -38,7 +48,7 @@ pub struct Authorization<'a> {
 
 /// Parses the signature data of a request. This is cheap and needs no secret.
 pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> {
-    let header = single_header(request.headers, "authorization", MAX_HEADER_BYTES)?;
+    let header = single_header(request.headers, &AUTHORIZATION_HEADER, MAX_HEADER_BYTES)?;
     match (request.presigned, header) {
         (Some(presigned), None) => return parse_presigned(presigned),
         (Some(_), Some(_)) => return Err(Rejection::SignedTwice),
@@ -46,15 +56,16 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
         (None, _) => {}
     }
     let header = header.ok_or(Rejection::MissingAuthentication)?;
-    if request.headers.get_all("host").iter().nth(1).is_some() {
+    if request.headers.get_all(HOST).iter().nth(1).is_some() {
         return Err(Rejection::RepeatedHeader("host"));
     }
     let parameters = Parameters::parse(header)?;
     let date = request_date(request.headers)?;
+    let has_date = date.is_some();
     let (Some(credential), Some(signed_headers), Some(signature), Some(date)) =
-        (parameters.credential, parameters.signed_headers, parameters.signature, date.as_ref())
+        (parameters.credential, parameters.signed_headers, parameters.signature, date)
     else {
-        return Err(parameters.missing_parts_error(date.is_some()));
+        return Err(parameters.missing_parts_error(has_date));
     };
     let [access_key_id, scope_date, region, service, terminator] = split_credential(credential)?;
     let authorization = Authorization {
@@ -64,8 +75,8 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
         service,
         signed_headers: split_signed_headers(signed_headers)?,
         signature,
-        session_token: single_header(request.headers, "x-amz-security-token", MAX_TOKEN_BYTES)?,
-        date: date.clone(),
+        session_token: single_header(request.headers, &TOKEN_HEADER, MAX_TOKEN_BYTES)?,
+        date,
         ttl_seconds: MAX_SKEW_SECONDS,
     };
     match terminator {
@@ -118,7 +129,7 @@ impl Authorization<'_> {
 
     /// Whether the header (lower case) is among the signed ones.
     pub fn is_header_signed(&self, header: &str) -> bool {
-        self.signed_headers.binary_search(&header).is_ok()
+        self.signed_headers.contains(&header)
     }
 
     /// Runs the checks that need no secret: Region, service, scope date and clock. Also requires a
@@ -185,7 +196,8 @@ struct Parameters<'a> {
 impl<'a> Parameters<'a> {
     fn parse(header: &'a str) -> Result<Self, Rejection> {
         let header = header.trim();
-        let (algorithm, rest) = header.split_once([' ', '\t']).unwrap_or((header, ""));
+        let (algorithm, rest) = header
+            .split_at(memchr::memchr2(b' ', b'\t', header.as_bytes()).unwrap_or(header.len()));
         if algorithm != ALGORITHM && rest.is_empty() {
             return Err(Rejection::NoAlgorithm);
         }
@@ -194,8 +206,8 @@ impl<'a> Parameters<'a> {
             return Err(Rejection::UnsupportedAlgorithm(truncate_for_error(algorithm)));
         }
         let mut parameters = Self::default();
-        for part in rest.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let (name, value) = part.split_once('=').ok_or(Rejection::NotKeyValue)?;
+        for part in split(rest, b',').map(str::trim).filter(|part| !part.is_empty()) {
+            let (name, value) = split_once(part, b'=').ok_or(Rejection::NotKeyValue)?;
             let slot = match name {
                 "Credential" => &mut parameters.credential,
                 "SignedHeaders" => &mut parameters.signed_headers,
@@ -241,56 +253,70 @@ impl<'a> Parameters<'a> {
 }
 
 fn has_presigned_parameters(query: &str) -> bool {
-    query
-        .split('&')
-        .filter_map(|pair| pair.split('=').next())
-        .any(|name| name == "X-Amz-Signature" || name == "X-Amz-Algorithm")
+    !query.is_empty()
+        && query
+            .split('&')
+            .filter_map(|pair| pair.split('=').next())
+            .any(|name| name == "X-Amz-Signature" || name == "X-Amz-Algorithm")
 }
 
 /// Returns the text of a header that may occur at most once.
 fn single_header<'a>(
     headers: &'a HeaderMap,
-    name: &'static str,
+    name: &'static HeaderName,
     max_bytes: usize,
 ) -> Result<Option<&'a str>, Rejection> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
-        return Err(Rejection::RepeatedHeader(name));
+        return Err(Rejection::RepeatedHeader(name.as_str()));
     }
-    match value.to_str() {
-        Ok(text) if text.len() <= max_bytes => Ok(Some(text)),
-        _ => Err(Rejection::UnreadableHeader(name)),
+    match header_value_text(value) {
+        Some(text) if text.len() <= max_bytes => Ok(Some(text)),
+        _ => Err(Rejection::UnreadableHeader(name.as_str())),
     }
 }
 
 fn request_date(headers: &HeaderMap) -> Result<Option<AmzDate>, Rejection> {
     let malformed = |text: &str| Rejection::MalformedDate(truncate_for_error(text));
-    if let Some(text) = single_header(headers, AmzDate::HEADER, MAX_HEADER_BYTES)? {
+    if let Some(text) = single_header(headers, &AMZ_DATE_HEADER, MAX_HEADER_BYTES)? {
         return AmzDate::from_amz_date(text).map(Some).ok_or_else(|| malformed(text));
     }
-    match single_header(headers, "date", MAX_HEADER_BYTES)? {
+    match single_header(headers, &DATE_HEADER, MAX_HEADER_BYTES)? {
         Some(text) => AmzDate::from_http_date(text).map(Some).ok_or_else(|| malformed(text)),
         None => Ok(None),
     }
 }
 
 fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
-    let parts: Vec<&str> = credential.splitn(6, '/').collect();
-    <[&str; 5]>::try_from(parts)
-        .ok()
-        .filter(|parts| parts.iter().all(|part| !part.is_empty()))
-        .ok_or(Rejection::MalformedCredential)
+    let mut rest = split(credential, b'/');
+    let parts = std::array::from_fn(|_| rest.next().unwrap_or_default());
+    let is_complete = !parts.contains(&"") && rest.next().is_none();
+    if is_complete { Ok(parts) } else { Err(Rejection::MalformedCredential) }
+}
+
+/// Like `str::split_once` with an ASCII character, but quicker.
+fn split_once(text: &str, separator: u8) -> Option<(&str, &str)> {
+    let at = memchr::memchr(separator, text.as_bytes())?;
+    Some((&text[..at], &text[at + 1..]))
+}
+
+fn split(text: &str, separator: u8) -> impl Iterator<Item = &str> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let Some((part, after)) = split_once(rest?, separator) else { return rest.take() };
+        rest = Some(after);
+        Some(part)
+    })
 }
 
 /// Splits `SignedHeaders`. Names must ascend strictly, so that each header is read only once.
-fn split_signed_headers(list: &str) -> Result<Vec<&str>, Rejection> {
-    let mut names = Vec::with_capacity(8);
-    names.extend(list.split(';').take(MAX_SIGNED_HEADERS + 1));
-    let lower_case =
-        |name: &&str| !name.is_empty() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
+fn split_signed_headers(list: &str) -> Result<HeaderNames<'_>, Rejection> {
+    let names = HeaderNames::from_iter(split(list, b';').take(MAX_SIGNED_HEADERS + 1));
+    let has_upper_case = list.bytes().fold(false, |any, byte| any | byte.is_ascii_uppercase());
     let ascending = names.windows(2).all(|pair| pair[0] < pair[1]);
-    match names.len() <= MAX_SIGNED_HEADERS && ascending && names.iter().all(lower_case) {
+    match names.len() <= MAX_SIGNED_HEADERS && ascending && !has_upper_case && !names.contains(&"")
+    {
         true => Ok(names),
         false => Err(Rejection::MalformedSignedHeaders),
     }

@@ -2,7 +2,7 @@
 
 use http::HeaderMap;
 use keystead_crypto::digest::sha256;
-use keystead_types::lower_hex;
+use keystead_types::hash_text;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
 use crate::date::AmzDate;
@@ -28,12 +28,14 @@ pub fn canonical_request(
     body_hash: &str,
     path: PathRule,
 ) -> Result<Vec<u8>, AbsentHeader> {
-    let mut out = Vec::with_capacity(512);
+    let mut out = Vec::with_capacity(1024);
     out.extend_from_slice(request.method.as_bytes());
     out.push(b'\n');
     push_path(&mut out, request.path, path);
     out.push(b'\n');
-    push_query(&mut out, request.query);
+    if !request.query.is_empty() {
+        push_query(&mut out, request.query);
+    }
     out.push(b'\n');
     for name in signed_headers {
         out.extend_from_slice(name.as_bytes());
@@ -45,7 +47,7 @@ pub fn canonical_request(
         out.push(b'\n');
     }
     out.push(b'\n');
-    out.extend_from_slice(signed_headers.join(";").as_bytes());
+    push_joined(&mut out, signed_headers, b';');
     out.push(b'\n');
     out.extend_from_slice(body_hash.as_bytes());
     Ok(out)
@@ -53,8 +55,29 @@ pub fn canonical_request(
 
 /// Builds the string to sign: algorithm, date, credential scope and the canonical request's hash.
 pub fn string_to_sign(date: &AmzDate, scope: &str, canonical_request: &[u8]) -> String {
-    let hash = lower_hex(&sha256(canonical_request));
-    [ALGORITHM, &date.text, scope, &hash].join("\n")
+    let mut text = canonical_request.to_vec();
+    replace_by_string_to_sign(&mut text, date, &[scope]);
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+/// Replaces the canonical request in `text` by the string to sign.
+pub(crate) fn replace_by_string_to_sign(text: &mut Vec<u8>, date: &AmzDate, scope: &[&str]) {
+    let hash = hash_text(&sha256(text));
+    text.clear();
+    push_joined(text, &[ALGORITHM, &date.text], b'\n');
+    text.push(b'\n');
+    push_joined(text, scope, b'/');
+    text.push(b'\n');
+    text.extend_from_slice(hash.as_bytes());
+}
+
+fn push_joined(out: &mut Vec<u8>, parts: &[&str], separator: u8) {
+    for (index, part) in parts.iter().enumerate() {
+        if index > 0 {
+            out.push(separator);
+        }
+        out.extend_from_slice(part.as_bytes());
+    }
 }
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
@@ -69,6 +92,7 @@ fn push_path(out: &mut Vec<u8>, path: &str, rule: PathRule) {
         }
     };
     match rule {
+        _ if path == "/" => return out.push(b'/'),
         PathRule::DoubleEncoded if !path.is_empty() => return encoded(path, out),
         PathRule::Verbatim if !path.is_empty() => return out.extend_from_slice(path.as_bytes()),
         _ => {}
@@ -130,6 +154,9 @@ fn push_header(out: &mut Vec<u8>, headers: &HeaderMap, name: &str) -> Result<(),
 
 /// Appends a trimmed value, in which each run of blanks becomes one space.
 fn push_header_value(out: &mut Vec<u8>, value: &[u8]) {
+    if memchr::memchr2(b' ', b'\t', value).is_none() {
+        return out.extend_from_slice(value);
+    }
     let words = value.split(|byte| matches!(byte, b' ' | b'\t')).filter(|word| !word.is_empty());
     for (index, word) in words.enumerate() {
         if index > 0 {

@@ -39,7 +39,7 @@ impl AmzDate {
 
     /// The day, `yyyymmdd`.
     pub fn day(&self) -> &str {
-        self.text.split('T').next().unwrap_or_default()
+        &self.text[..self.text.bytes().position(|byte| byte == b'T').unwrap_or(self.text.len())]
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderMap, Version};
+use http::{HeaderMap, HeaderValue, Version};
 
 use crate::QuerySignature;
 
@@ -48,4 +48,10 @@ impl ReceivedRequest {
             body: &self.body,
         }
     }
+}
+
+/// Like `HeaderValue::to_str`, but not byte by byte. No value has a control character except the tab.
+#[inline]
+pub fn header_value_text(value: &HeaderValue) -> Option<&str> {
+    std::str::from_utf8(value.as_bytes()).ok().filter(|text| text.is_ascii())
 }

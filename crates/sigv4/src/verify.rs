@@ -1,12 +1,13 @@
 //! Verifies the signature of a request.
 
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName};
 use keystead_crypto::{constant_time_eq, digest};
-use keystead_types::{UnixMillis, lower_hex};
+use keystead_types::{UnixMillis, hash_text};
 
+use crate::canonical::replace_by_string_to_sign;
 use crate::{
-    Authorization, ExpectedScope, PathRule, Rejection, Request, SigningKey, canonical_request,
-    string_to_sign,
+    Authorization, ExpectedScope, PathRule, Rejection, Request, SCOPE_TERMINATOR, SigningKey,
+    canonical_request,
 };
 
 /// Verifies a signed request. It repeats [`Authorization::check`], which is cheap, and then checks
@@ -26,9 +27,13 @@ pub fn verify(
 ) -> Result<(), Rejection> {
     authorization.check(now, expect)?;
     require_signed_headers(request, authorization)?;
-    let body_hash = lower_hex(&digest::sha256(request.body));
-    check_declared_hash(request.headers, &body_hash)?;
-    check_signature(request, authorization, key, &body_hash, expect.path_rule)
+    let body_hash = hash_text(&digest::sha256(request.body));
+    let body_hash = body_hash.as_str();
+    // The header is signed if it is present.
+    if authorization.is_header_signed(CONTENT_HASH_HEADER) {
+        check_declared_hash(request.headers, body_hash)?;
+    }
+    check_signature(request, authorization, key, body_hash, expect.path_rule)
 }
 
 /// Verifies a user's signed request that a service such as S3 passed on without its body. `payload`
@@ -61,9 +66,10 @@ fn check_signature(
     payload: &str,
     path: PathRule,
 ) -> Result<(), Rejection> {
-    let canonical = canonical_request(request, &authorization.signed_headers, payload, path)?;
-    let text = string_to_sign(&authorization.date, &authorization.scope(), &canonical);
-    let expected = key.sign(text.as_bytes());
+    let mut text = canonical_request(request, &authorization.signed_headers, payload, path)?;
+    let Authorization { date, scope_date, region, service, .. } = authorization;
+    replace_by_string_to_sign(&mut text, date, &[scope_date, region, service, SCOPE_TERMINATOR]);
+    let expected = key.signature(&text);
     match constant_time_eq(expected.as_bytes(), authorization.signature.as_bytes()) {
         true => Ok(()),
         false => Err(Rejection::SignatureMismatch),
@@ -85,7 +91,7 @@ fn require_signed_headers(
     let unsigned = request
         .headers
         .keys()
-        .map(|name| name.as_str())
+        .map(HeaderName::as_str)
         .filter(|name| name.starts_with("x-amz-") || *name == authorization.date.header_name)
         .find(|name| !authorization.is_header_signed(name));
     match unsigned {

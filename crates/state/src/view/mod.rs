@@ -217,6 +217,10 @@ impl View {
         self.access_keys.get(id)
     }
 
+    pub fn access_key_by_text(&self, id: &str) -> Option<&Arc<AccessKey>> {
+        self.access_keys.get(id)
+    }
+
     /// Returns about how many rows [`View::rows`] yields. A few rows are not counted.
     pub fn approx_row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.access_keys.size();
