@@ -1,11 +1,14 @@
 //! Identifies the caller by signature, token or certificate, using the request's View.
 
+use std::sync::Arc;
+
 use keystead_api::query::FaultCode;
 use keystead_api::{Error, ErrorCode};
 use keystead_crypto::constant_time_eq;
 use keystead_net::client_certificate::{CertIdentity, CertifiedRole};
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
+use keystead_region::session_cache::DecryptedToken;
 use keystead_sigv4::{
     self as sigv4, Authorization, ExpectedScope, PathRule, Rejection, SigningKey,
 };
@@ -13,7 +16,6 @@ use keystead_state::{AccessKey, View};
 use keystead_types::{
     AccountId, IamArn, Principal, RootOrUserArn, ServiceName, UnixMillis, UserId,
 };
-use zeroize::Zeroizing;
 
 use crate::caller::Caller;
 use crate::context::RequestContext;
@@ -241,11 +243,11 @@ impl SignerLookup<'_> {
     ) -> Result<Caller, AuthenticationError> {
         let Authorization { scope_date, region, service, .. } = authorization;
         if let Some(token) = authorization.session_token {
-            let (session, secret) = decrypt_session(self.region, token)?;
+            let (session, secrets) = decrypt_session(self.region, token)?;
             if session.access_key_id().as_str() != authorization.access_key_id {
                 return Err(Rejection::InvalidToken.into());
             }
-            verify(&SigningKey::derive(&secret, scope_date, region, service))?;
+            verify(&secrets.signing_key([scope_date, region, service])?)?;
             return Ok(session_caller(self.time, self.view, session)?);
         }
         let credential = active_access_key(self.view, authorization.access_key_id)?;
@@ -280,14 +282,14 @@ fn verify_session_token(
     token: &str,
     proof: Option<&str>,
 ) -> Result<Caller, AuthenticationError> {
-    let (session, secret) = decrypt_session(region, token).map_err(|denied| match denied {
+    let (session, secrets) = decrypt_session(region, token).map_err(|denied| match denied {
         AuthenticationError::Rejected(_) => AuthenticationError::unrecognised_client(
             "The token is not a session token of this Region, or it is incomplete.",
         ),
         failed => failed,
     })?;
     match proof {
-        Some(proof) if !token_proof::is_valid(proof, &secret) => {
+        Some(proof) if !token_proof::is_valid(proof, secrets.secret_access_key()) => {
             Err(AuthenticationError::unrecognised_client(
                 "The proof does not match the secret access key of the session token.",
             ))
@@ -368,12 +370,12 @@ fn root_or_user_caller(view: &View, named: &RootOrUserArn) -> Result<Caller, Aut
     Ok(Caller { principal, access_key_id: None, session: None })
 }
 
-/// Decrypts a session token of this Region. Returns the session and its secret access key.
+/// Decrypts a session token of this Region. Returns the session and its secrets.
 fn decrypt_session(
     region: &RegionServer,
     token: &str,
-) -> Result<(Session, Zeroizing<String>), AuthenticationError> {
-    Ok(sessions::decrypt(region.keyring(), token)?.ok_or(Rejection::InvalidToken)?)
+) -> Result<(Session, Arc<DecryptedToken>), AuthenticationError> {
+    Ok(sessions::decrypt_cached(region, token)?.ok_or(Rejection::InvalidToken)?)
 }
 
 /// Returns the caller if the session is still valid. Uses the later of the node's clock and the

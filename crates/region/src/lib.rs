@@ -20,6 +20,7 @@ mod propose;
 pub mod quotas;
 pub mod region;
 pub mod security;
+pub mod session_cache;
 mod shared_iam;
 mod signing_keys;
 pub mod slow_work;

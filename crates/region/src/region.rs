@@ -21,6 +21,7 @@ use crate::faults::Faults;
 use crate::peer_status::PeerTracker;
 use crate::quotas::Quotas;
 use crate::security::SecuritySettings;
+use crate::session_cache::SessionCache;
 use crate::signing_keys::SigningKeys;
 use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
@@ -35,6 +36,7 @@ pub struct RegionServer {
     keyring: Arc<Keyring>,
     pub(crate) material_cache: MaterialCache,
     pub signing_keys: SigningKeys,
+    pub sessions: SessionCache,
     /// Threads for slow key generation, such as RSA.
     pub key_generation_pool: SlowWorkPool,
     /// Key usage that has not been reported to the replicated state yet.
@@ -106,6 +108,7 @@ impl RegionServer {
             keyring,
             material_cache: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
             signing_keys: SigningKeys::new(),
+            sessions: SessionCache::new(),
             key_generation_pool: SlowWorkPool::in_background(),
             key_uses: KeyUseTracker::new(),
             identity_uses: IdentityUseTracker::new(),

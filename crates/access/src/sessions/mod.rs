@@ -18,6 +18,7 @@ use keystead_types::{
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
+pub(crate) use token::decrypt_cached;
 pub use token::{MAX_PACKED_POLICY_BYTES, MAX_TOKEN_LEN, PADDING, decrypt, issue_credentials};
 
 /// The content of a session token.

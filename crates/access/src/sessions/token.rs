@@ -4,11 +4,14 @@
 //! access key id is derived from the session id, and the secret access key from the ciphertext. So
 //! neither is stored, and neither works with another token.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_region::region::decryption_error;
+use keystead_region::region::{RegionServer, decryption_error};
+use keystead_region::session_cache::DecryptedToken;
 use keystead_types::AccessKeyId;
 use zeroize::Zeroizing;
 
@@ -60,15 +63,36 @@ pub fn decrypt(
     keyring: &Keyring,
     token: &str,
 ) -> Result<Option<(Session, Zeroizing<String>)>, Error> {
-    let token = token.trim_end_matches(PADDING);
-    let opened = || {
-        let sealed =
-            (token.len() <= MAX_TOKEN_LEN).then(|| URL_SAFE_NO_PAD.decode(token).ok())??;
-        let content = keyring.decrypt_value(Purpose::Token, AAD, &sealed).ok()?;
-        Some((encoding::decode(&content)?, sealed))
+    let Some((content, sealed)) = decrypt_content(keyring, token.trim_end_matches(PADDING)) else {
+        return Ok(None);
     };
-    let Some((session, sealed)) = opened() else { return Ok(None) };
+    let Some(session) = encoding::decode(&content) else { return Ok(None) };
     Ok(Some((session, derive_secret_access_key(keyring, &sealed)?)))
+}
+
+/// Like [`decrypt`], but uses the Region's cache.
+pub(crate) fn decrypt_cached(
+    region: &RegionServer,
+    token: &str,
+) -> Result<Option<(Session, Arc<DecryptedToken>)>, Error> {
+    let (token, root_epoch) = (token.trim_end_matches(PADDING), region.keyring().root_epoch());
+    let decrypted = match region.sessions.get(token, root_epoch) {
+        Some(known) => known,
+        None => {
+            let Some((content, sealed)) = decrypt_content(region.keyring(), token) else {
+                return Ok(None);
+            };
+            let secret = derive_secret_access_key(region.keyring(), &sealed)?;
+            region.sessions.insert(token, root_epoch, content, &secret)?
+        }
+    };
+    Ok(encoding::decode(&decrypted.content).map(|session| (session, decrypted)))
+}
+
+/// Returns the encoded session, and the ciphertext that the token holds.
+fn decrypt_content(keyring: &Keyring, token: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+    let sealed = (token.len() <= MAX_TOKEN_LEN).then(|| URL_SAFE_NO_PAD.decode(token).ok())??;
+    Some((keyring.decrypt_value(Purpose::Token, AAD, &sealed).ok()?.to_vec(), sealed))
 }
 
 fn derive_secret_access_key(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizing<String>, Error> {
@@ -81,9 +105,10 @@ impl Session {
     /// Derives the access key id from the session id.
     pub fn access_key_id(&self) -> AccessKeyId {
         const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-        let tail = self.id.iter().map(|byte| char::from(ALPHABET[usize::from(byte & 31)]));
-        let id: String = "ASIA".chars().chain(tail).collect();
-        id.parse().expect("letters and digits are an access key id")
+        let mut id = *b"ASIA................";
+        id[4..].copy_from_slice(&self.id.map(|byte| ALPHABET[usize::from(byte & 31)]));
+        let id = std::str::from_utf8(&id).ok().and_then(|id| id.parse().ok());
+        id.expect("letters and digits are an access key id")
     }
 
     /// Returns the encoded size of the policies and tags, or `None` if they cannot be encoded.
