@@ -7,6 +7,9 @@ use crate::error::{Error, ErrorCode};
 use crate::value::{self, normalise, read_object};
 use crate::violations::Violations;
 
+/// Enough for the response of a symmetric operation on a data key.
+const USUAL_JSON_BYTES: usize = 512;
+
 /// Decodes and validates a message. In JSON, an empty body means `{}`, a `null` field counts as
 /// absent, and unknown fields are ignored.
 ///
@@ -59,9 +62,12 @@ pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
 /// Encodes a message. In JSON, fields that are not set are left out.
 pub fn encode<M: Message>(wire: Wire, message: &M) -> Bytes {
     match wire {
-        Wire::AwsJson => serde_json::to_vec(message)
-            .expect("invariant: messages have string keys only and write to memory")
-            .into(),
+        Wire::AwsJson => {
+            let mut json = Vec::with_capacity(USUAL_JSON_BYTES);
+            value::push_object(message, &mut json);
+            debug_assert!(serde_json::to_vec(message).is_ok_and(|reference| reference == json));
+            json.into()
+        }
         Wire::Proto => message.encode_to_vec().into(),
     }
 }

@@ -8,6 +8,7 @@
 
 mod codec;
 mod error;
+pub mod json_text;
 pub mod messages;
 pub mod query;
 pub mod shape;

@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Write};
 
+use smallvec::SmallVec;
+
 use crate::error::{Error, ErrorCode};
 use crate::messages;
 use crate::shape::{EnumShape, ValueShape};
@@ -16,7 +18,7 @@ const MAX_QUOTED_CHARS: usize = 256;
 pub struct Violations {
     /// True for JSON, whose decoder reports unknown enum values. Validation must not repeat them.
     decoder_checks_enums: bool,
-    path: Vec<Segment>,
+    path: SmallVec<[Segment; 4]>,
     count: usize,
     messages: Vec<String>,
     decode_failure: Option<&'static str>,
@@ -35,7 +37,7 @@ impl Violations {
     pub fn new(wire: Wire) -> Self {
         Self {
             decoder_checks_enums: wire == Wire::AwsJson,
-            path: Vec::new(),
+            path: SmallVec::new(),
             count: 0,
             messages: Vec::new(),
             decode_failure: None,

@@ -27,6 +27,12 @@ impl Value for Bytes {
         serializer.collect_str(&Base64Display::new(self, &STANDARD))
     }
 
+    fn push_json(&self, _: &ValueShape, json: &mut Vec<u8>) {
+        json.push(b'"');
+        base64_simd::STANDARD.encode_append(self, json);
+        json.push(b'"');
+    }
+
     fn write_xml(&self, _: &ValueShape, xml: &mut Xml) {
         xml.push_escaped(&STANDARD.encode(self));
     }
@@ -53,8 +59,32 @@ impl Visitor<'_> for Base64Visitor<'_> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Bytes, E> {
-        let bytes =
-            STANDARD.decode(text).map_err(|_| self.violations.fail_decoding("Invalid base64"))?;
+        let bytes = base64_simd::STANDARD
+            .decode_to_vec(text)
+            .map_err(|_| self.violations.fail_decoding("Invalid base64"))?;
         Ok(bytes.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Earlier releases read with the crate `base64`.
+    #[test]
+    fn both_libraries_accept_the_same_texts() {
+        for (start, length) in
+            [0, 64].into_iter().flat_map(|start| (0..=5).map(move |length| (start, length)))
+        {
+            for number in 0..7_usize.pow(length) {
+                let end = (0..length).map(|at| b"ABEQ= -"[number / 7_usize.pow(at) % 7]);
+                let text = Vec::from_iter(std::iter::repeat_n(b'/', start).chain(end));
+                assert_eq!(
+                    base64_simd::STANDARD.decode_to_vec(&text).ok(),
+                    STANDARD.decode(&text).ok(),
+                    "{text:?}"
+                );
+            }
+        }
     }
 }

@@ -12,12 +12,13 @@ use std::fmt;
 
 use serde::{Deserializer, Serializer};
 
+use crate::json_text;
 use crate::query::Xml;
 use crate::shape::{MemberShape, MessageShape, ValueShape};
 use crate::violations::Violations;
 
 pub(crate) use structure::{
-    debug_object, normalise, read_object, validate, write_object, write_xml_elements,
+    debug_object, normalise, push_object, read_object, validate, write_object, write_xml_elements,
 };
 
 /// Generic access to the members of a message. Implemented by the generated messages only.
@@ -75,6 +76,11 @@ pub trait Value: Sized {
 
     /// Serializes the value as JSON.
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error>;
+
+    /// Appends the same JSON as [`Self::write`]. The frequent types do that without serde.
+    fn push_json(&self, shape: &ValueShape, json: &mut Vec<u8>) {
+        json_text::push_with_serde(json, &collection::SerializeValue(self, shape));
+    }
 
     /// Writes the value as the content of an XML element.
     fn write_xml(&self, shape: &ValueShape, xml: &mut Xml);

@@ -6,6 +6,7 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Value;
+use crate::json_text;
 use crate::query::Xml;
 use crate::shape::{EnumShape, Kind, ValueShape};
 use crate::violations::Violations;
@@ -25,6 +26,10 @@ impl Value for String {
 
     fn write<S: Serializer>(&self, _: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
         self.serialize(serializer)
+    }
+
+    fn push_json(&self, _: &ValueShape, json: &mut Vec<u8>) {
+        json_text::push_string(json, self);
     }
 
     fn write_xml(&self, _: &ValueShape, xml: &mut Xml) {

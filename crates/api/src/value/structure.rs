@@ -10,6 +10,7 @@ use serde::{Deserializer, Serializer};
 
 use super::collection::SerializeValue;
 use super::{DebugValue, Field, MemberVisitor, MemberVisitorMut, Members, Value};
+use crate::json_text;
 use crate::query::Xml;
 use crate::shape::{MemberShape, ValueShape};
 use crate::violations::Violations;
@@ -30,6 +31,14 @@ pub(crate) fn write_object<M: Members, S: Serializer>(
     let mut writer = JsonWriter(serializer.serialize_map(None)?);
     message.visit(&mut writer)?;
     writer.0.end()
+}
+
+/// Appends the same JSON as [`write_object`].
+pub(crate) fn push_object<M: Members>(message: &M, json: &mut Vec<u8>) {
+    json.push(b'{');
+    let Ok(()) = message.visit(&mut JsonAppender(json));
+    json.pop_if(|last| *last == b',');
+    json.push(b'}');
 }
 
 /// Writes each member of a message as an XML element.
@@ -68,6 +77,10 @@ impl<M: Members> Value for M {
         write_object(self, serializer)
     }
 
+    fn push_json(&self, _: &ValueShape, json: &mut Vec<u8>) {
+        push_object(self, json);
+    }
+
     fn write_xml(&self, _: &ValueShape, xml: &mut Xml) {
         write_xml_elements(self, xml);
     }
@@ -97,6 +110,27 @@ impl<S: SerializeMap> MemberVisitor for JsonWriter<S> {
             Some(value) => self.0.serialize_entry(shape.name, &SerializeValue(value, &shape.value)),
             None => Ok(()),
         }
+    }
+}
+
+struct JsonAppender<'a>(&'a mut Vec<u8>);
+
+impl MemberVisitor for JsonAppender<'_> {
+    type Error = Infallible;
+
+    fn member<F: Field>(
+        &mut self,
+        shape: &'static MemberShape,
+        field: &F,
+    ) -> Result<(), Infallible> {
+        let empty = if shape.emit_empty { field.collection_even_if_empty() } else { None };
+        if let Some(value) = field.get().or(empty) {
+            json_text::push_plain(self.0, shape.name.as_bytes());
+            self.0.push(b':');
+            value.push_json(&shape.value, self.0);
+            self.0.push(b',');
+        }
+        Ok(())
     }
 }
 
