@@ -54,7 +54,7 @@ pub struct ClientInfo {
     /// Whether the client used TLS, to this node or to a proxy that terminates TLS.
     pub is_secure: bool,
     pub tls: Option<TlsDetails>,
-    pub user_agent: Option<String>,
+    pub user_agent: Option<Arc<str>>,
     pub referer: Option<String>,
     /// `aws:SourceArn` and (below) `aws:SourceAccount`, as claimed by a calling service.
     pub source_arn: Option<String>,
@@ -151,12 +151,14 @@ impl RequestContext {
         operation: &'static str,
         region: &Region,
     ) -> Box<Event> {
-        let agent = self.client.user_agent.as_deref().unwrap_or_default();
-        let end = agent.char_indices().nth(MAX_USER_AGENT_CHARS).map_or(agent.len(), |(at, _)| at);
+        let mut agent = self.client.user_agent.clone().unwrap_or_default();
+        if agent.len() > MAX_USER_AGENT_CHARS {
+            agent = String::from_iter(agent.chars().take(MAX_USER_AGENT_CHARS)).into();
+        }
         let address = SourceAddress::Ip(self.client.address);
         Box::new(Event {
             aws_region: Some(AsText(region.clone())),
-            user_agent: Some(agent[..end].to_owned()),
+            user_agent: Some(AsText(agent)),
             request_parameters: Some(Parameters::new()),
             response_elements: Some(Parameters::new()),
             request_id: Some(AsText(self.request_id)),

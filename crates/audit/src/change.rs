@@ -11,9 +11,9 @@ use keystead_types::{AccountId, KeyArn, Origin, Region, RequestId, UnixMillis, l
 use prost::Message;
 use serde_json::{Value, json};
 
+use crate::json::push_line;
 use crate::parameters::cloudtrail_date;
 use crate::patched_object::PatchedObject;
-use crate::text::push_line;
 use crate::{Event, EventType, Parameters, ids};
 
 /// Returns the id of the change with this number.

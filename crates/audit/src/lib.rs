@@ -15,6 +15,7 @@ mod gate;
 pub mod identity;
 mod ids;
 mod io_error;
+mod json;
 mod operator;
 mod outputs;
 mod parameters;

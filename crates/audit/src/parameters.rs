@@ -1,24 +1,22 @@
 //! The operation-specific fields of an audit record.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
 
 use keystead_api::Timestamp;
 use keystead_crypto::digest;
-use serde::ser::{Serialize, SerializeMap, Serializer};
+use serde::ser::{Serialize, Serializer};
 use serde_json::Value;
 
-/// `requestParameters` or `responseElements`: a JSON object, or `null` if empty.
-#[derive(Debug, Clone, Default)]
-pub struct Parameters(Vec<(Cow<'static, str>, FieldValue)>);
+use crate::json::{Json, enclose, push_name};
+use crate::patched_object::split_first;
 
-/// A parameter value. Strings have their own variant because most values are strings.
-#[derive(Debug, Clone)]
-enum FieldValue {
-    Text(Cow<'static, str>),
-    Json(Value),
-}
+const USUAL_BYTES: usize = 256;
+
+/// `requestParameters` or `responseElements`: a JSON object, or `null` if empty. It holds the JSON of
+/// its fields, each after a comma.
+#[derive(Debug, Clone, Default)]
+pub struct Parameters(Vec<u8>);
 
 impl Parameters {
     pub fn new() -> Self {
@@ -28,52 +26,45 @@ impl Parameters {
     /// Copies all fields of a message. The message must contain no secrets.
     pub fn from_message(message: &impl Serialize) -> Self {
         match serde_json::to_value(message).map(to_cloudtrail_json) {
-            Ok(Value::Object(members)) => {
-                let members = members.into_iter();
-                Self(members.map(|(name, value)| (name.into(), FieldValue::Json(value))).collect())
-            }
+            Ok(Value::Object(fields)) => Self::from_fields(fields),
             _ => Self::new(),
         }
     }
 
     pub fn text(self, name: &'static str, value: &Option<String>) -> Self {
-        self.with_field(name, value.clone().map(|text| FieldValue::Text(text.into())))
+        self.with_field(name, value.as_ref())
     }
 
     /// Adds `value`, which is the name of an enum variant, unless it is empty.
     pub fn enum_name(self, name: &'static str, value: &'static str) -> Self {
-        self.with_field(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
+        self.text_if_any(name, value)
     }
 
     pub fn number(self, name: &'static str, value: Option<i32>) -> Self {
-        self.with_json(name, value.map(Value::from))
+        self.with_field(name, value.as_ref())
     }
 
     pub fn count(self, name: &'static str, value: u64) -> Self {
-        self.with_json(name, Some(value.into()))
+        self.with_field(name, Some(&value))
     }
 
     /// Adds a text, unless it is empty.
     pub fn text_if_any(self, name: &'static str, value: &str) -> Self {
-        self.text(name, &(!value.is_empty()).then(|| value.to_owned()))
+        self.with_field(name, (!value.is_empty()).then_some(value))
     }
 
     pub fn flag(self, name: &'static str, value: Option<bool>) -> Self {
-        self.with_json(name, value.map(Value::Bool))
+        self.with_field(name, value.as_ref())
     }
 
     /// Adds a map of strings, unless it is empty.
     pub fn map(self, name: &'static str, value: &BTreeMap<String, String>) -> Self {
-        let object = || {
-            let pairs = value.iter().map(|(k, v)| (k.clone(), Value::String(v.clone())));
-            Value::Object(pairs.collect())
-        };
-        self.with_json(name, (!value.is_empty()).then(object))
+        self.with_field(name, (!value.is_empty()).then_some(value))
     }
 
     /// Adds a list, unless it is empty.
     pub fn list(self, name: &'static str, values: Vec<Value>) -> Self {
-        self.with_json(name, (!values.is_empty()).then_some(Value::Array(values)))
+        self.with_field(name, (!values.is_empty()).then_some(values).as_ref())
     }
 
     /// Adds a list of strings, unless it is empty.
@@ -83,26 +74,41 @@ impl Parameters {
 
     /// Adds a timestamp in CloudTrail's format: `Apr 12, 2021, 6:58:30 PM`.
     pub fn time(self, name: &'static str, value: Option<Timestamp>) -> Self {
-        self.with_json(
-            name,
-            value.and_then(|time| cloudtrail_date(time.seconds)).map(Value::String),
-        )
+        self.text(name, &value.and_then(|time| cloudtrail_date(time.seconds)))
     }
 
     /// Adds a whole message, with field names in lower camel case and dates in CloudTrail's format.
     pub fn message(self, name: &'static str, value: Option<&impl Serialize>) -> Self {
         let object =
             value.and_then(|value| serde_json::to_value(value).ok()).map(to_cloudtrail_json);
-        self.with_json(name, object)
+        self.with_field(name, object.as_ref())
     }
 
-    fn with_json(self, name: &'static str, value: Option<Value>) -> Self {
-        self.with_field(name, value.map(FieldValue::Json))
-    }
-
-    fn with_field(mut self, name: &'static str, item: Option<FieldValue>) -> Self {
-        self.0.extend(item.map(|item| (name.into(), item)));
+    fn with_field(mut self, name: &str, value: Option<&(impl Json + ?Sized)>) -> Self {
+        if let Some(value) = value {
+            if self.0.is_empty() {
+                self.0 = Vec::with_capacity(USUAL_BYTES);
+            }
+            push_name(&mut self.0, name);
+            value.push_to(&mut self.0);
+        }
         self
+    }
+
+    fn from_fields(fields: impl IntoIterator<Item = (String, Value)>) -> Self {
+        fields
+            .into_iter()
+            .fold(Self::new(), |all, (name, value)| all.with_field(&name, Some(&value)))
+    }
+
+    fn fields(&self) -> impl Iterator<Item = (String, Value)> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let (name, after_name) = split_first(rest.strip_prefix(b",")?)?;
+            let (value, after) = split_first(after_name.strip_prefix(b":")?)?;
+            rest = after;
+            Some((name, value))
+        })
     }
 }
 
@@ -110,40 +116,38 @@ impl Parameters {
     /// Limits the values to about `room` bytes of JSON in total. A value keeps its type. A text that
     /// does not fit ends with its length and its hash. An object or a list keeps the items that fit,
     /// and `keysteadTruncated` has its length and its hash.
-    pub(crate) fn truncate_to(mut self, mut room: usize) -> Self {
+    pub(crate) fn truncate_to(self, mut room: usize) -> Self {
+        if self.0.len() <= room {
+            return self;
+        }
         let (prefix_chars, kept_whole) =
             (PREFIX_CHARS.min(room / 32), MAX_TRUNCATED_BYTES.min(room / 4));
-        let mut truncated = BTreeMap::new();
-        for (name, item) in &mut self.0 {
-            let length = match item {
-                FieldValue::Text(text) => json_len(text),
-                FieldValue::Json(value) => json_len(value),
-            };
-            match item {
+        let (mut fields, mut truncated) = (Vec::from_iter(self.fields()), BTreeMap::new());
+        for (name, value) in &mut fields {
+            let length = json_len(value);
+            match value {
                 _ if length <= room.max(kept_whole) => {}
-                FieldValue::Text(text) => shorten(text.to_mut(), prefix_chars),
-                FieldValue::Json(Value::String(text)) => shorten(text, prefix_chars),
-                FieldValue::Json(value) => {
-                    truncated.insert(name.to_string(), length_and_hash(&value.to_string()));
+                Value::String(text) => shorten(text, prefix_chars),
+                value => {
+                    truncated.insert(name.clone(), length_and_hash(&value.to_string()));
                     keep_items_within(value, kept_whole);
                 }
             }
             room = room.saturating_sub(length);
         }
-        self.map("keysteadTruncated", &truncated)
+        Self::from_fields(fields).map("keysteadTruncated", &truncated)
     }
 
     /// Removes the white space between the tokens of each policy, which does not change its meaning.
-    pub(crate) fn without_white_space(mut self) -> Self {
-        for (name, item) in &mut self.0 {
-            let is_policy = name == "policy" || name.ends_with("Document");
-            match item {
-                FieldValue::Text(text) if is_policy => strip_white_space(text.to_mut()),
-                FieldValue::Json(Value::String(text)) if is_policy => strip_white_space(text),
-                _ => {}
+    pub(crate) fn without_white_space(self) -> Self {
+        Self::from_fields(self.fields().map(|(name, mut value)| {
+            if let Value::String(text) = &mut value
+                && (name == "policy" || name.ends_with("Document"))
+            {
+                strip_white_space(text);
             }
-        }
-        self
+            (name, value)
+        }))
     }
 }
 
@@ -204,14 +208,18 @@ impl Serialize for Parameters {
         if self.0.is_empty() {
             return serializer.serialize_none();
         }
-        let mut members = serializer.serialize_map(Some(self.0.len()))?;
-        for (name, item) in &self.0 {
-            match item {
-                FieldValue::Text(text) => members.serialize_entry(name, text)?,
-                FieldValue::Json(value) => members.serialize_entry(name, value)?,
-            }
+        serializer.collect_map(self.fields())
+    }
+}
+
+impl Json for Parameters {
+    fn push_to(&self, json: &mut Vec<u8>) {
+        if self.0.is_empty() {
+            return json.extend_from_slice(b"null");
         }
-        members.end()
+        let start = json.len();
+        json.extend_from_slice(&self.0);
+        enclose(json, start, *b"{}");
     }
 }
 
@@ -235,7 +243,7 @@ fn to_cloudtrail_json(value: Value) -> Value {
                         None if name.starts_with("EncryptionContext") => value,
                         None => to_cloudtrail_json(value),
                     };
-                    (lower_first(&name), value)
+                    (lower_first(name), value)
                 })
                 .collect(),
         ),
@@ -249,11 +257,9 @@ fn format_unix_seconds(seconds: f64) -> Option<String> {
     cloudtrail_date(seconds as i64)
 }
 
-fn lower_first(name: &str) -> String {
-    let mut characters = name.chars();
-    characters.next().map_or_else(String::new, |first| {
-        first.to_ascii_lowercase().to_string() + characters.as_str()
-    })
+fn lower_first(mut name: String) -> String {
+    name.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+    name
 }
 
 #[cfg(test)]
@@ -276,6 +282,24 @@ mod tests {
         assert!(policy.contains("... (5000 bytes, SHA-256 "), "{policy}");
         let whole = serde_json::to_string(&all).unwrap();
         assert_eq!(serde_json::to_string(&all.truncate_to(20_000)).unwrap(), whole);
+    }
+
+    #[test]
+    fn the_text_of_clients_stays_text() {
+        for character in ('\0'..='\u{a0}').chain(['\u{2028}', '\u{202e}', '𝐚']) {
+            let text = format!("{}{character}", "x".repeat(character as usize % 40));
+            let context = BTreeMap::from([(text.clone(), text.clone())]);
+            let (mut json, mut reference) = (Vec::new(), Vec::new());
+            Parameters::new()
+                .map("context", &context)
+                .text_if_any("keyId", &text)
+                .push_to(&mut json);
+            crate::text::push_with_serde(
+                &mut reference,
+                &serde_json::json!({"context": context, "keyId": text}),
+            );
+            assert_eq!(json, reference, "{text:?}");
+        }
     }
 
     #[test]

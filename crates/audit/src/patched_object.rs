@@ -3,7 +3,7 @@
 use serde::de::{Deserialize, IgnoredAny};
 use serde_json::Value;
 
-use crate::text::push_line;
+use crate::json::push_line;
 
 /// Enough for what a member adds to a record.
 const SPARE_BYTES: usize = 128;
@@ -69,7 +69,7 @@ impl<'a> PatchedObject<'a> {
 }
 
 /// Returns the JSON value at the start of `text`, and what follows it.
-fn split_first<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Option<(T, &'a [u8])> {
+pub(crate) fn split_first<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Option<(T, &'a [u8])> {
     let mut values = serde_json::Deserializer::from_slice(text).into_iter();
     Some((values.next()?.ok()?, &text[values.byte_offset()..]))
 }

@@ -31,8 +31,8 @@ pub fn escape_invisible(json: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// Appends `value` to `lines` as one line of JSON.
-pub(crate) fn push_line(lines: &mut Vec<u8>, value: &impl serde::Serialize) {
+/// Appends `value` to `lines` as JSON, with invisible characters escaped.
+pub(crate) fn push_with_serde(lines: &mut Vec<u8>, value: &impl serde::Serialize) {
     let start = lines.len();
     serde_json::to_writer(&mut *lines, value).expect("invariant: events have only keys of text");
     if (!lines[start..].is_ascii() || memchr::memchr(0x7f, &lines[start..]).is_some())
@@ -41,7 +41,6 @@ pub(crate) fn push_line(lines: &mut Vec<u8>, value: &impl serde::Serialize) {
         lines.truncate(start);
         lines.extend(escaped.into_bytes());
     }
-    lines.push(b'\n');
 }
 
 pub(crate) fn truncate(text: &mut String, max_bytes: usize) {

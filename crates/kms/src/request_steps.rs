@@ -135,7 +135,7 @@ fn audit_resources(call: &Call<'_>, event: &mut Event) {
     for resource in &call.resources {
         match (&resource.resolved_target, &resource.requested_name) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
-                event.add_resource(key.account, &call.key_arn(key));
+                event.add_key(call.key_arn(key));
                 if let ResolvedTarget::Grant { grant, .. } = &resource.resolved_target {
                     event.additional_data_mut().grant_id = Some(grant.id.to_string());
                 }
@@ -146,7 +146,7 @@ fn audit_resources(call: &Call<'_>, event: &mut Event) {
                 }
             }
             (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
-                event.add_resource(arn.account, arn);
+                event.add_alias(arn);
             }
             _ => {}
         }
@@ -167,8 +167,7 @@ async fn create_missing_managed_keys(
             true => pending.key.clone(),
             false => Box::pin(managed_keys::create(call, pending)).await?,
         };
-        let arn = call.key_arn(&key);
-        event.add_resource(arn.account, &arn);
+        event.add_key(call.key_arn(&key));
         call.resources[at].resolved_target = ResolvedTarget::Key(key);
     }
     Ok(())

@@ -142,7 +142,7 @@ impl Operation for CreateKey {
             });
             let arn = KeyArn { region: call.region.name().clone(), account, id };
             event.set_response(Parameters::new().message("keyMetadata", expected.as_ref()));
-            event.add_resource(account, &arn);
+            event.add_key(arn);
         });
         let result = propose::submit_command(call, command).await;
         if let Some(stored) = stored.filter(|_| is_certainly_not_created(&result, id)) {
@@ -186,7 +186,7 @@ impl Operation for CreateKey {
         let metadata = output.key_metadata.as_ref();
         event.set_response(Parameters::new().message("keyMetadata", metadata));
         if let Some(arn) = metadata.and_then(|metadata| metadata.arn().parse::<KeyArn>().ok()) {
-            event.add_resource(arn.account, &arn);
+            event.add_key(arn);
         }
     }
 }

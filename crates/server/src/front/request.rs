@@ -91,7 +91,7 @@ impl HttpRequest {
                 .tls
                 .clone()
                 .map(|tls| TlsDetails { client_provided_host_header: host_of(&head), ..tls }),
-            user_agent: text(header::USER_AGENT),
+            user_agent: header_text(headers, header::USER_AGENT).map(Arc::from),
             referer: text(header::REFERER),
             source_arn: text(const { HeaderName::from_static("x-amz-source-arn") }),
             source_account: text(const { HeaderName::from_static("x-amz-source-account") }),

@@ -1,5 +1,7 @@
 //! The audit event: one type for API requests, admin calls and the service's own work.
 
+mod layout;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +9,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use keystead_crypto::fips::{self, Service, Watch};
-use keystead_types::{AccessKeyId, AccountId, KeyArn, Region, RequestId, UnixMillis};
+use keystead_types::{AccessKeyId, AccountId, AliasArn, KeyArn, Region, RequestId, UnixMillis};
 use serde::Serialize;
 
 use crate::identity::UserIdentity;
 use crate::ids::{owner_event_id, random_event_id};
-use crate::text::{push_line, truncate};
+use crate::json::push_line;
+use crate::text::truncate;
 use crate::{AsText, Parameters};
 
 /// The `eventSource` of KMS.
@@ -51,7 +54,7 @@ pub struct Event {
     #[serde(rename = "sourceIPAddress")]
     pub source_ip_address: AsText<SourceAddress>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub user_agent: Option<String>,
+    pub user_agent: Option<AsText<Arc<str>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_code: Option<Cow<'static, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -200,7 +203,14 @@ pub struct Resource {
     account_id: AsText<AccountId>,
     r#type: &'static str,
     #[serde(rename = "ARN")]
-    arn: String,
+    arn: ResourceArn,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(untagged)]
+enum ResourceArn {
+    Key(AsText<KeyArn>),
+    Other(String),
 }
 
 /// The IANA names of the TLS version and cipher suite of a connection.
@@ -268,7 +278,7 @@ impl Event {
                 ..UserIdentity::default()
             },
             aws_region: Some(AsText(key.region.clone())),
-            user_agent: Some(INTERNAL_CALLER.to_owned()),
+            user_agent: Some(AsText(INTERNAL_CALLER.into())),
             request_parameters: Some(Parameters::new()),
             response_elements: Some(Parameters::new()),
             read_only: Some(false),
@@ -276,7 +286,7 @@ impl Event {
             recipient_account_id: account,
             ..Self::new(KMS_SOURCE, name, id, time, SourceAddress::Internal)
         };
-        event.add_resource(key.account, &key);
+        event.add_key(key);
         event
     }
 
@@ -303,7 +313,8 @@ impl Event {
 
     /// Returns the name of the service, such as `kms`.
     pub fn service_name(&self) -> &'static str {
-        self.event_source.split('.').next().unwrap_or_default()
+        let source = self.event_source;
+        &source[..source.bytes().position(|byte| byte == b'.').unwrap_or(source.len())]
     }
 
     pub fn set_parameters(&mut self, parameters: Parameters) {
@@ -332,16 +343,19 @@ impl Event {
         *warning = Some(earlier.map_or_else(|| text.to_owned(), |first| format!("{first} {text}")));
     }
 
-    /// Adds a key or an alias.
-    pub fn add_resource(&mut self, account: AccountId, arn: &impl fmt::Display) {
-        self.add_typed_resource(account, "AWS::KMS::Key", arn.to_string());
+    pub fn add_key(&mut self, arn: KeyArn) {
+        self.add_typed_resource(arn.account, "AWS::KMS::Key", ResourceArn::Key(AsText(arn)));
+    }
+
+    pub fn add_alias(&mut self, arn: &AliasArn) {
+        self.add_typed_resource(arn.account, "AWS::KMS::Key", ResourceArn::Other(arn.to_string()));
     }
 
     pub fn add_role(&mut self, account: AccountId, arn: &impl fmt::Display) {
-        self.add_typed_resource(account, "AWS::IAM::Role", arn.to_string());
+        self.add_typed_resource(account, "AWS::IAM::Role", ResourceArn::Other(arn.to_string()));
     }
 
-    fn add_typed_resource(&mut self, account: AccountId, r#type: &'static str, arn: String) {
+    fn add_typed_resource(&mut self, account: AccountId, r#type: &'static str, arn: ResourceArn) {
         let resources = self.resources.get_or_insert_default();
         resources.push(Resource { account_id: AsText(account), r#type, arn });
     }
@@ -363,8 +377,10 @@ impl Event {
     pub(crate) fn finish_lines(&mut self) -> Vec<u8> {
         let mut lines = Vec::with_capacity(LINE_CAPACITY);
         if self.is_unauthenticated() {
-            let texts = [&mut self.user_agent, &mut self.error_message].into_iter().flatten();
-            texts.for_each(|text| truncate(text, MAX_STRANGER_TEXT_BYTES));
+            if let Some(AsText(agent)) = &mut self.user_agent {
+                *agent = agent[..agent.floor_char_boundary(MAX_STRANGER_TEXT_BYTES)].into();
+            }
+            self.error_message.iter_mut().for_each(|text| truncate(text, MAX_STRANGER_TEXT_BYTES));
             self.limit_parameters(|all| all.truncate_to(MAX_STRANGER_PARAMETER_BYTES));
         } else if self.error_code.is_some()
             && !self.is_authorised
@@ -399,7 +415,11 @@ impl Event {
         // A member adds the log index, and sets the fields of the response that `apply` decides.
         self.additional_data_mut();
         self.response_elements.get_or_insert_default();
-        self.finish_lines().split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+        let lines = self.finish_lines();
+        if self.shared_event_id.is_none() {
+            return vec![lines];
+        }
+        lines.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
     }
 
     fn add_fips_fields(&mut self) {
