@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use http::HeaderValue;
 use keystead_api::{Error, messages};
 use keystead_audit::{AsText, Event, Parameters, SourceAddress, TlsDetails, event_id};
 use keystead_crypto::fips::{self, Watch};
@@ -66,7 +67,7 @@ pub struct ClientInfo {
 /// The parts of a request that stay the same when the client retries it.
 pub struct Invocation {
     /// The id that the client chose.
-    pub id: String,
+    pub id: HeaderValue,
     /// The encoded input: a body and a query string.
     pub body: Bytes,
     pub query: String,

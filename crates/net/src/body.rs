@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Bytes, Frame, Incoming, SizeHint};
 use tonic::body::Body;
 
-use crate::budget::{LargeShareExhausted, Reservation, UNLIMITED};
+use crate::budget::{LargeShareExhausted, Reservation};
 
 /// The fixed memory overhead of a request: its task, stream and audit record.
 const REQUEST_OVERHEAD_BYTES: usize = 8 << 10;
@@ -37,25 +37,48 @@ impl From<LargeShareExhausted> for BodyError {
     }
 }
 
-/// Reserves memory for a request whose headers have arrived, and attaches the reservation to it.
-pub(crate) fn reserve_for_request(
-    request: &mut Request<Incoming>,
-    reservation: Reservation,
-) -> Arc<Reservation> {
-    let headers = request.headers().iter();
-    let headers =
-        headers.map(|(name, value)| HEADER_OVERHEAD_BYTES + name.as_str().len() + value.len());
-    let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
-    reservation.set(REQUEST_OVERHEAD_BYTES + target + headers.sum::<usize>(), false);
-    let reservation = Arc::new(reservation);
-    request.extensions_mut().insert(reservation.clone());
-    reservation
+/// The body of a request, with what the listener knows. An extension would cost three allocations.
+pub struct RequestBody {
+    incoming: Incoming,
+    pub reservation: Arc<Reservation>,
+    /// Whether the connection needs no further [`KnownCaller`](crate::listener::KnownCaller).
+    pub has_known_caller: bool,
 }
 
-/// Returns the request's reservation, or an unlimited one if it did not come through a listener.
-fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
-    let attached = request.extensions().get::<Arc<Reservation>>().cloned();
-    attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
+impl RequestBody {
+    /// Reserves memory for a request whose headers have arrived.
+    pub(crate) fn reserve_and_wrap(
+        request: Request<Incoming>,
+        reservation: Arc<Reservation>,
+        has_known_caller: bool,
+    ) -> Request<Self> {
+        let headers = request.headers().iter();
+        let headers =
+            headers.map(|(name, value)| HEADER_OVERHEAD_BYTES + name.as_str().len() + value.len());
+        let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+        reservation.set(REQUEST_OVERHEAD_BYTES + target + headers.sum::<usize>(), false);
+        request.map(|incoming| Self { incoming, reservation, has_known_caller })
+    }
+}
+
+impl hyper::body::Body for RequestBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        Pin::new(&mut self.incoming).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.incoming.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.incoming.size_hint()
+    }
 }
 
 impl Reservation {
@@ -72,8 +95,8 @@ impl Reservation {
 ///
 /// # Errors
 /// The memory for large requests is used up.
-pub fn reserve_stream(request: &Request<Incoming>, bytes: usize) -> Result<(), BodyError> {
-    let reservation = reservation_of(request);
+pub fn reserve_stream(request: &Request<RequestBody>, bytes: usize) -> Result<(), BodyError> {
+    let reservation = &request.body().reservation;
     Ok(reservation.grow_to(reservation.bytes() + bytes, true)?)
 }
 
@@ -82,13 +105,13 @@ pub fn reserve_stream(request: &Request<Incoming>, bytes: usize) -> Result<(), B
 /// # Errors
 /// The body exceeds `limit` bytes, times out, is broken, or does not fit into the budget.
 pub async fn read(
-    request: &mut Request<Incoming>,
+    request: &mut Request<RequestBody>,
     limit: usize,
     timeout: Duration,
 ) -> Result<Bytes, BodyError> {
-    let reservation = reservation_of(request);
+    let reservation = request.body().reservation.clone();
     let head = reservation.bytes();
-    let reading = collect(request.body_mut(), limit, &reservation);
+    let reading = collect(&mut request.body_mut().incoming, limit, &reservation);
     let read = tokio::time::timeout(timeout, reading).await.unwrap_or(Err(BodyError::TimedOut));
     reservation.set(head + read.as_ref().map_or(0, Vec::capacity), false);
     read.map(|bytes| Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))

@@ -19,9 +19,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_util::task::AbortOnDropHandle;
 pub use tonic::body::Body;
 
-use crate::body::{self, ResponseBody};
+use crate::body::{RequestBody, ResponseBody};
 use crate::budget::{self, Budget};
 use crate::metered::MeteredStream;
 use crate::proxies::{Proxies, ProxyOptions};
@@ -51,7 +52,6 @@ pub const CLIENT_WINDOW_BYTES: u32 = 256 * 1024;
 const TRUSTED_WINDOW_BYTES: u32 = 1024 * 1024;
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER_BYTES: usize = 64 * 1024;
-const MAX_HTTP1_HEADERS: usize = 100;
 /// How long new connections wait in the backlog for the node to unseal itself. After that, they get
 /// the "sealed" error. The wait keeps a node from rejecting requests during a normal start.
 const UNSEAL_WAIT: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ pub trait Service: Send + Sync + 'static {
 
     fn answer(
         self: Arc<Self>,
-        request: Request<Incoming>,
+        request: Request<RequestBody>,
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture;
 }
@@ -102,7 +102,7 @@ pub struct KnownCaller;
 pub type ResponseFuture = BoxFuture<'static, Response<Body>>;
 
 /// Handles the requests of one connection.
-type ConnectionHandler = Box<dyn Fn(Request<Incoming>) -> ResponseFuture + Send>;
+type ConnectionHandler = Box<dyn Fn(Request<RequestBody>) -> ResponseFuture + Send>;
 
 /// A type-erased service. Generics would compile a copy of hyper for each service.
 type AnyService = Arc<dyn Fn(IpAddr, Option<&ServerConnection>) -> ConnectionHandler + Send + Sync>;
@@ -377,12 +377,10 @@ async fn serve_http<S>(
         ReadTimeoutStream::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let service = service_fn(move |request: Request<Incoming>| {
         let (version, closing) = (request.version(), closing.clone());
-        let reservation = body::reserve_for_request(
-            &mut request,
-            limits.memory_budget.reservation(close.clone()),
-        );
+        let reservation = Arc::new(limits.memory_budget.reservation(close.clone()));
+        let request = RequestBody::reserve_and_wrap(request, reservation.clone(), slot.is_known());
         let begun = requests.clone().begin(version);
         let (answering, slot, open) = (handler(request), slot.clone(), open_requests.clone());
         async move {
@@ -404,8 +402,8 @@ async fn serve_http<S>(
         .header_read_timeout(IDLE_TIMEOUT)
         // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
-        .max_buf_size(MAX_HTTP1_BUFFER_BYTES)
-        .max_headers(MAX_HTTP1_HEADERS);
+        // The limit of 100 headers is hyper's default. Setting it would slow each request.
+        .max_buf_size(MAX_HTTP1_BUFFER_BYTES);
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -419,11 +417,13 @@ async fn serve_http<S>(
         closed.notified().await;
         tokio::time::sleep(HTTP2_CLOSE_DELAY).await;
     };
+    // In a task of its own, the connection does not poll all the signals around it with each request.
+    let serving = AbortOnDropHandle::new(tokio::spawn(watcher.watch(connection)));
     tokio::select! {
         () = closed => {}
         () = overdue => tracing::debug!(%peer, "closed an idle connection of a stranger"),
-        ended = watcher.watch(connection) => {
-            if let Err(error) = ended {
+        ended = serving => {
+            if let Ok(Err(error)) = ended {
                 tracing::debug!(%error, %peer, "a connection ended early");
             }
         }

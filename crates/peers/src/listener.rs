@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::Request;
-use hyper::body::Incoming;
+use keystead_net::body::RequestBody;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use keystead_net::tls::TlsIdentity;
 use keystead_raft::peer::{IdentityError, NodeTlsIdentity, is_member_certificate};
@@ -163,7 +163,7 @@ impl Service for PeerService {
 
     fn answer(
         self: Arc<Self>,
-        mut request: Request<Incoming>,
+        mut request: Request<RequestBody>,
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
         Box::pin(async move {

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
-use hyper::body::Incoming;
-use keystead_net::body::{self, BodyError};
+use keystead_net::body::{self, BodyError, RequestBody};
 use keystead_net::listener::{Body, KnownCaller, ResponseFuture, Service};
 use keystead_sigv4 as sigv4;
 use keystead_xks::ErrorName::{
@@ -53,7 +52,7 @@ impl Service for XksService {
         Peer { address, has_certificate: tls.is_some_and(|tls| tls.peer_certificates().is_some()) }
     }
 
-    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: Peer) -> ResponseFuture {
+    fn answer(self: Arc<Self>, request: Request<RequestBody>, peer: Peer) -> ResponseFuture {
         Box::pin(async move {
             // These checks need no signature, because load balancers cannot sign requests.
             if request.uri().path() == "/healthz" {
@@ -86,7 +85,7 @@ impl Service for XksService {
 impl XksService {
     async fn handle(
         &self,
-        mut request: Request<Incoming>,
+        mut request: Request<RequestBody>,
         peer: Peer,
     ) -> Result<Value, ErrorResponse> {
         let started = Instant::now();
@@ -165,7 +164,7 @@ impl XksService {
     }
 }
 
-async fn read_body(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
+async fn read_body(request: &mut Request<RequestBody>) -> Result<Bytes, ErrorResponse> {
     body::read(request, xks::MAX_BODY_BYTES, BODY_TIMEOUT).await.map_err(|error| match error {
         BodyError::BudgetExhausted => ThrottlingException.into(),
         _ => ValidationException.with_message("the body is incomplete, or longer than 64 KiB"),

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
-use hyper::body::Incoming;
 use keystead_audit::RecentEvents;
+use keystead_net::body::RequestBody;
 use keystead_net::listener::{Body, ResponseFuture, Service};
 use keystead_server::{Frontend, is_from_web_page};
 use rustls::ServerConnection;
@@ -42,7 +42,7 @@ impl Service for DevNode {
 
     fn answer(
         self: Arc<Self>,
-        mut request: Request<Incoming>,
+        mut request: Request<RequestBody>,
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
         let Some(headers) = cors::admit(&mut request, &self.config.allowed_origins) else {
@@ -61,7 +61,7 @@ impl Service for DevNode {
 
 fn route(
     node: Arc<DevNode>,
-    request: Request<Incoming>,
+    request: Request<RequestBody>,
     caller: <Frontend as Service>::ConnectionInfo,
 ) -> ResponseFuture {
     let path = request.uri().path();
@@ -117,7 +117,7 @@ async fn reset(node: Arc<DevNode>) -> Result<(), Response<Body>> {
 /// Handles a control request. An error means that the request is invalid.
 async fn handle_control_request(
     node: Arc<DevNode>,
-    mut request: Request<Incoming>,
+    mut request: Request<RequestBody>,
 ) -> Result<Response<Body>> {
     let body = keystead_net::body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT).await;
     let body =

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::Request;
-use hyper::body::Incoming;
 use keystead_audit::{AuditTrail, Operator};
+use keystead_net::body::RequestBody;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use rustls::ServerConnection;
 use tonic::Status;
@@ -71,7 +71,7 @@ impl Service for RemoteAdminService {
 
     fn answer(
         self: Arc<Self>,
-        mut request: Request<Incoming>,
+        mut request: Request<RequestBody>,
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
         Box::pin(async move {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use http_body_util::{BodyExt, Full};
+use keystead_access::context::RequestContext;
 use keystead_access::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
 use keystead_access::pipeline::Reply;
 use keystead_access::token_proof;
@@ -24,13 +25,14 @@ use super::grpc_batch::{self, Batch};
 use super::grpc_status::error_to_status;
 use super::health::KMS_SERVICE;
 use super::request::{ConnectionInfo, HttpRequest, header_text};
-use super::{Frontend, add_index_and_leader_headers, grpc_sts, serialization_error};
+use super::response::{add_index_and_leader_headers, reuse};
+use super::{Frontend, grpc_sts, serialization_error};
 
 /// The metadata key that selects the Region if the node serves several.
-const REGION_HEADER: &str = "keystead-region";
+const REGION_HEADER: HeaderName = HeaderName::from_static("keystead-region");
 
-const ENCODING_HEADER: &str = "grpc-encoding";
-const TIMEOUT_HEADER: &str = "grpc-timeout";
+const ENCODING_HEADER: HeaderName = HeaderName::from_static("grpc-encoding");
+const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER_LEN: usize = 5;
@@ -38,25 +40,25 @@ const FRAME_HEADER_LEN: usize = 5;
 pub(super) async fn serve(
     front: &Frontend,
     mut request: HttpRequest,
+    context: &mut RequestContext,
     info: &ConnectionInfo,
 ) -> Response<Body> {
-    let HttpRequest { head, context, .. } = &mut request;
     context.credentials = match &info.cert_identity {
         Some(certified) => Credentials::Certificate(certified.clone()),
         None => bearer_credentials(
-            &head.headers,
+            &request.received.head.headers,
             context.client.is_secure,
             front.options.accept_access_keys,
         )
         .unwrap_or_else(Credentials::Invalid),
     };
     let request_id = context.request_id;
-    let Reply { result, log_index: index, leader } = invoke(front, request).await;
+    let Reply { result, log_index: index, leader } = invoke(front, &request, context).await;
     let mut response = match result.and_then(|message| frame(&message)) {
-        Ok(framed) => ok_response(framed, request_id),
+        Ok(framed) => ok_response(reuse(&mut request.received.head.headers), framed, request_id),
         Err(error) => error_to_status(&error, Some(request_id)).into_http(),
     };
-    add_index_and_leader_headers(response.headers_mut(), index, leader.as_deref());
+    add_index_and_leader_headers(response.headers_mut(), index, leader);
     response
 }
 
@@ -98,11 +100,15 @@ pub(super) fn deadline_exceeded() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }
 
-async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
-    let HttpRequest { head, body, context, memory } = request;
+async fn invoke(
+    front: &Frontend,
+    request: &HttpRequest,
+    context: &mut RequestContext,
+) -> Reply<Bytes> {
+    let (head, body) = (&request.received.head, request.body.clone());
     let Some(default) = front.regions.default() else { return Err(messages::internal()).into() };
     if let Some(method) = method_of(grpc_sts::SERVICE, head.uri.path()) {
-        return grpc_sts::invoke(default, &context, method, body).await.into();
+        return Box::pin(grpc_sts::invoke(default, context, method, body)).await.into();
     }
     let of_batch =
         method_of(grpc_batch::SERVICE, head.uri.path()).and_then(grpc_batch::operation_of);
@@ -116,14 +122,14 @@ async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
         Ok((invoke, region?, body?))
     };
     match found() {
-        Err(error) => Err(default.kms.reject(&context, error).await).into(),
+        Err(error) => Err(Box::pin(default.kms.reject(context, error)).await).into(),
         Ok((invoke, region, body)) if of_batch.is_some() => {
             let traceparent = header_text(&head.headers, TRACEPARENT_HEADER);
-            let memory = memory.upgrade();
+            let memory = request.memory.upgrade();
             let batch = Batch { kms: &region.kms, invoke, traceparent, memory: memory.as_deref() };
             Box::pin(batch.run(context, body)).await
         }
-        Ok((invoke, region, body)) => invoke(&region.kms, &context, Wire::Proto, body).await,
+        Ok((invoke, region, body)) => invoke(&region.kms, context, Wire::Proto, body).await,
     }
 }
 
@@ -184,17 +190,17 @@ fn frame(message: &Bytes) -> Result<Bytes, Error> {
     Ok(framed.freeze())
 }
 
-fn ok_response(framed: Bytes, request_id: RequestId) -> Response<Body> {
+fn ok_response(mut headers: HeaderMap, framed: Bytes, request_id: RequestId) -> Response<Body> {
     let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let body = Full::new(framed).with_trailers(std::future::ready(Some(Ok(ok))));
     let mut response = Response::new(Body::new(body));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    if let Ok(mut id) = HeaderValue::try_from(request_id.to_string()) {
+    headers.insert(header::CONTENT_TYPE, const { HeaderValue::from_static("application/grpc") });
+    if let Ok(mut id) = HeaderValue::from_bytes(request_id.text().as_bytes()) {
         // This keeps a value that never recurs out of the table of HPACK.
         id.set_sensitive(true);
         headers.insert(const { HeaderName::from_static("x-amzn-requestid") }, id);
     }
+    *response.headers_mut() = headers;
     response
 }
 
@@ -205,10 +211,7 @@ mod tests {
     #[test]
     fn parses_the_grpc_timeout_header() {
         let read = |text: &str| {
-            parse_timeout(&HeaderMap::from_iter([(
-                TIMEOUT_HEADER.parse().unwrap(),
-                text.parse().unwrap(),
-            )]))
+            parse_timeout(&HeaderMap::from_iter([(TIMEOUT_HEADER, text.parse().unwrap())]))
         };
         for (text, seconds) in [("1S", 1.0), ("2M", 120.0), ("1H", 3600.0), ("250m", 0.25)] {
             assert_eq!(read(text), Some(Duration::from_secs_f64(seconds)), "{text}");

@@ -75,13 +75,13 @@ pub(super) struct Batch<'a> {
 impl Batch<'_> {
     /// Runs the first item alone. So an unknown caller causes no more work than with a single call,
     /// and a node without a quorum lets the client try another.
-    pub(super) async fn run(&self, mut context: RequestContext, body: Bytes) -> Reply<Bytes> {
+    pub(super) async fn run(&self, context: &mut RequestContext, body: Bytes) -> Reply<Bytes> {
         let mut items = match split(body) {
             Ok(items) => items,
-            Err(error) => return Err(self.kms.reject(&context, error).await).into(),
+            Err(error) => return Err(self.kms.reject(context, error).await).into(),
         };
         context.begin_batch();
-        let first = (self.invoke)(self.kms, &context, Wire::Proto, items.remove(0)).await;
+        let first = (self.invoke)(self.kms, context, Wire::Proto, items.remove(0)).await;
         let code = first.result.as_ref().err().map(|error| Code::from(error.grpc_code()));
         if matches!(code, Some(Code::Unauthenticated | Code::Unavailable)) {
             return first;

@@ -3,8 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use http::Response;
-use hyper::body::Incoming;
-use keystead_net::body;
+use keystead_net::body::{self, RequestBody};
 use keystead_net::listener::CLIENT_WINDOW_BYTES;
 use tonic::body::Body;
 use tonic::service::Routes;
@@ -47,7 +46,7 @@ impl StandardServices {
     }
 
     /// Handles a call for which [`is_standard_service`] returns `true`.
-    pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
+    pub(super) async fn serve(&self, request: http::Request<RequestBody>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
         let bytes = if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
@@ -80,7 +79,7 @@ impl StandardServices {
 }
 
 /// Returns whether a request is for health or reflection. These services read the body themselves.
-pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
+pub(super) fn is_standard_service(request: &http::Request<RequestBody>) -> bool {
     let path = request.uri().path();
     is_grpc(request.headers())
         && (path.starts_with(HEALTH_PREFIX) || path.starts_with(REFLECTION_PREFIX))

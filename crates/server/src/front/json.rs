@@ -2,19 +2,24 @@
 //! errors carry `__type`.
 
 use bytes::Bytes;
-use http::{Response, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use keystead_access::context::RequestContext;
 use keystead_access::credentials::Credentials;
 use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
 use keystead_kms::tagging;
-use keystead_sigv4::{ReceivedRequest, scoped_region};
+use keystead_sigv4::scoped_region;
 use keystead_types::RequestId;
 use tonic::body::Body;
 
+use super::Frontend;
 use super::request::{HttpRequest, header_text};
-use super::{Frontend, add_common_headers, add_index_and_leader_headers, full_response};
+use super::response::{add_common_headers, add_index_and_leader_headers, reuse, with_headers};
+use crate::served_region::ServedRegion;
 
-const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
+const CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/x-amz-json-1.1");
+
+const TARGET_HEADER: HeaderName = HeaderName::from_static("x-amz-target");
 
 const TARGET_PREFIX: &str = "TrentService.";
 
@@ -35,59 +40,81 @@ impl SmallService {
         ];
         operations.into_iter().find_map(|(service, operation)| Some((service, operation?)))
     }
-}
 
-pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
-    let HttpRequest { head, body, mut context, .. } = request;
-    let request_id = Some(context.request_id);
-    let Some(region) = front.regions.signed_or_default(|| scoped_region(&head.headers)).await
-    else {
-        return error_response(&messages::internal(), request_id);
-    };
-    let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
-    if let (Some((service, operation)), Ok(body)) = (SmallService::of_target(target), &body) {
-        let (operation, body) = (operation.to_owned(), body.clone());
-        let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
-        context.credentials = Credentials::Signature(Box::new(signed));
-        let reply = match service {
-            SmallService::CloudTrail => region.cloudtrail.invoke(&context, &operation, body).await,
-            SmallService::Tagging => region.kms.invoke_tagging(&context, &operation, body).await,
-            SmallService::Review => region.invoke_review(&context, &operation, body).await,
+    async fn serve(
+        self,
+        region: &ServedRegion,
+        context: &RequestContext,
+        operation: String,
+        body: Bytes,
+    ) -> Response<Body> {
+        let reply = match self {
+            Self::CloudTrail => region.cloudtrail.invoke(context, &operation, body).await,
+            Self::Tagging => region.kms.invoke_tagging(context, &operation, body).await,
+            Self::Review => region.invoke_review(context, &operation, body).await,
         };
         let (status, body) = match reply.result {
             Ok(body) => (200, body),
             Err(fault) => (fault.http_status, fault.to_aws_json()),
         };
-        return json_response(status, body, request_id);
+        json_response(status, HeaderMap::new(), body, Some(context.request_id))
     }
+}
+
+pub(super) async fn serve(
+    front: &Frontend,
+    HttpRequest { received, body, .. }: HttpRequest,
+    context: &mut RequestContext,
+) -> Response<Body> {
+    let (request_id, headers) = (Some(context.request_id), &received.head.headers);
+    let Some(region) = front.regions.signed_or_default(|| scoped_region(headers)).await else {
+        return error_response(&messages::internal(), request_id);
+    };
+    let target = header_text(headers, TARGET_HEADER).unwrap_or_default();
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
+    if let ("", Ok(body)) = (operation, &body)
+        && let Some((service, operation)) = SmallService::of_target(target)
+    {
+        let operation = operation.to_owned();
+        context.credentials = Credentials::Signature(received);
+        return Box::pin(service.serve(&region, context, operation, body.clone())).await;
+    }
     if let ("ReplicateKey", Ok(body)) = (operation, &body) {
         Box::pin(front.regions.start_replica_region(body)).await;
     }
     let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
     let Reply { result, log_index: index, leader } = match found {
-        Err(error) => Err(Box::pin(region.kms.reject(&context, error)).await).into(),
+        Err(error) => Err(Box::pin(region.kms.reject(context, error)).await).into(),
         Ok((invoke, body)) => {
-            let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
-            context.credentials = Credentials::Signature(Box::new(signed));
-            invoke(&region.kms, &context, Wire::AwsJson, body).await
+            context.credentials = Credentials::Signature(received);
+            invoke(&region.kms, context, Wire::AwsJson, body).await
         }
     };
+    let headers = match &mut context.credentials {
+        Credentials::Signature(received) => reuse(&mut received.head.headers),
+        _ => HeaderMap::new(),
+    };
     let mut response = match result {
-        Ok(body) => json_response(200, body, request_id),
+        Ok(body) => json_response(200, headers, body, request_id),
         Err(failure) => error_response(&failure, request_id),
     };
-    add_index_and_leader_headers(response.headers_mut(), index, leader.as_deref());
+    add_index_and_leader_headers(response.headers_mut(), index, leader);
     response
 }
 
 pub(super) fn error_response(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
-    json_response(error.http_status(), error.to_aws_json(), request_id)
+    json_response(error.http_status(), HeaderMap::new(), error.to_aws_json(), request_id)
 }
 
-fn json_response(status: u16, body: Bytes, request_id: Option<RequestId>) -> Response<Body> {
+fn json_response(
+    status: u16,
+    mut headers: HeaderMap,
+    body: Bytes,
+    request_id: Option<RequestId>,
+) -> Response<Body> {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = full_response(status, CONTENT_TYPE, body);
+    headers.insert(header::CONTENT_TYPE, CONTENT_TYPE);
+    let mut response = with_headers(status, headers, body);
     add_common_headers(&mut response, request_id);
     response
 }

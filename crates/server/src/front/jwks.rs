@@ -8,8 +8,9 @@ use http::{HeaderValue, Method, Response, StatusCode, header};
 use keystead_kms::published_keys;
 use tonic::body::Body;
 
+use super::response::{full_response, text_response};
 use super::routes::JWKS_PATH;
-use super::{Frontend, full_response, json, text_response};
+use super::{Frontend, json};
 
 /// For up to `max-age` seconds, a cache may still list a withdrawn key or omit a new key.
 const CACHE_CONTROL_VALUE: &str = "public, max-age=60";

@@ -12,6 +12,7 @@ mod jwks;
 mod query;
 mod regions;
 mod request;
+mod response;
 mod routes;
 mod run_to_completion;
 mod sealed;
@@ -21,18 +22,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
-use http_body_util::Full;
-use hyper::body::Incoming;
+use http::{HeaderMap, Response, StatusCode, header};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::registry::Registry;
-use keystead_net::body::{self, BodyError};
+use keystead_net::body::{self, BodyError, RequestBody};
 use keystead_net::listener::{CloseConnection, KnownCaller, ResponseFuture, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::throttle::FairScheduler;
-use keystead_types::{AccountId, RequestId};
+use keystead_types::AccountId;
 use rustls::ServerConnection;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
@@ -41,7 +38,8 @@ use crate::readiness::Readiness;
 use crate::served_region::ServedRegion;
 use regions::Regions;
 use request::{ConnectionInfo, HttpRequest};
-use routes::{Route, is_grpc};
+use response::text_response;
+use routes::Route;
 use run_to_completion::RunToCompletion;
 
 pub use browser::is_from_web_page;
@@ -51,9 +49,6 @@ pub use sealed::serve_sealed_until;
 /// The limit for a request body. The largest valid requests are smaller: a policy of 128 KiB with
 /// tags, or an attestation document of 256 KiB in base64.
 const MAX_BODY_BYTES: usize = 1024 * 1024;
-
-/// The usual number of headers in a response.
-const RESPONSE_HEADERS: usize = 7;
 
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -136,32 +131,31 @@ impl Service for Frontend {
 
     fn answer(
         self: Arc<Self>,
-        mut request: http::Request<Incoming>,
+        mut request: http::Request<RequestBody>,
         info: Arc<ConnectionInfo>,
     ) -> ResponseFuture {
-        Box::pin(async move {
-            let deadline =
-                is_grpc(request.headers()).then(|| grpc::parse_timeout(request.headers()));
-            let detached = self.detached_requests.clone();
-            let answering = pin!(async move {
+        let route = Route::for_request(&request);
+        let deadline = (route == Route::Grpc).then(|| grpc::parse_timeout(request.headers()));
+        let is_standard = route == Route::Grpc && grpc_standard::is_standard_service(&request);
+        let answering: ResponseFuture = if is_standard
+            && !self.is_blocked_browser_request(request.headers())
+        {
+            Box::pin(async move { self.grpc.serve(request).await })
+        } else {
+            Box::pin(async move {
                 // Read the body before waiting for a permit or for the scheduler. Otherwise the
                 // connection's buffers would fill up while the request waits.
-                if grpc_standard::is_standard_service(&request)
-                    && !self.is_blocked_browser_request(request.headers())
-                {
-                    return Box::pin(self.grpc.serve(request)).await;
-                }
-                let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT)
-                    .await
-                    .map_err(body_error);
+                let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT).await;
                 let permit = info.request_permits.clone().acquire_owned().await;
+                let (detached, is_known) =
+                    (self.detached_requests.clone(), request.body().has_known_caller);
+                let request = HttpRequest::new(request, body.map_err(body_error));
                 let answering = async move {
                     let _permit = permit;
-                    let (head, _) = request.into_parts();
-                    let answering = pin!(self.route(head, body, &info));
+                    let answering = pin!(self.serve(route, request, &info));
                     let mut response =
                         self.scheduler.run(&info.throttle_connection, answering).await;
-                    if info.throttle_connection.has_account() {
+                    if !is_known && info.throttle_connection.has_account() {
                         response.extensions_mut().insert(KnownCaller);
                     }
                     // If this node is out of service, make the client reconnect. Load balancers
@@ -172,15 +166,13 @@ impl Service for Frontend {
                     }
                     response
                 };
-                RunToCompletion::new(answering, &detached).await
-            });
-            match deadline.flatten() {
-                None => answering.await,
-                Some(deadline) => {
-                    let answer = tokio::time::timeout(deadline, answering).await;
-                    answer.unwrap_or_else(|_| grpc::deadline_exceeded())
-                }
-            }
+                RunToCompletion::new(answering, detached).await
+            })
+        };
+        let Some(deadline) = deadline.flatten() else { return answering };
+        Box::pin(async move {
+            let answer = tokio::time::timeout(deadline, answering).await;
+            answer.unwrap_or_else(|_| grpc::deadline_exceeded())
         })
     }
 }
@@ -190,15 +182,16 @@ impl Frontend {
         self.options.reject_browsers && browser::may_be_from_web_page(headers)
     }
 
-    async fn route(
+    /// Each request copies and erases this future. So it lends what is large, and boxes what is rare.
+    async fn serve(
         &self,
-        head: Parts,
-        body: Result<Bytes, Error>,
+        route: Route,
+        mut request: HttpRequest,
         info: &ConnectionInfo,
     ) -> Response<Body> {
-        let route = Route::for_request(&head);
-        let body = match route {
-            Route::Jwks => return Box::pin(jwks::serve(self, &head)).await,
+        let head = &request.received.head;
+        match route {
+            Route::Jwks => return Box::pin(jwks::serve(self, head)).await,
             _ if self.is_blocked_browser_request(&head.headers) => {
                 return text_response(
                     StatusCode::FORBIDDEN,
@@ -210,19 +203,18 @@ impl Frontend {
                     "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
                 return text_response(StatusCode::NOT_FOUND, text);
             }
-            Route::Grpc => grpc::request_message(&head.headers, body),
+            Route::Grpc => request.body = grpc::request_message(&head.headers, request.body),
             _ if head.headers.contains_key(header::CONTENT_ENCODING) => {
-                Err(serialization_error("Content-Encoding is not supported."))
+                request.body = Err(serialization_error("Content-Encoding is not supported."));
             }
-            Route::Query | Route::AwsJson => body,
-        };
-        match (route, HttpRequest::new(head, body, info, &self.proxies)) {
-            // Each protocol has a box of its own, so that a request copies only the future that it needs.
-            (Route::Grpc, Ok(request)) => Box::pin(grpc::serve(self, request, info)).await,
-            (Route::Grpc, Err(error)) => grpc_status::error_to_status(&error, None).into_http(),
-            (Route::Query, Ok(request)) => Box::pin(query::serve(self, request)).await,
-            (_, Ok(request)) => Box::pin(json::serve(self, request)).await,
-            (_, Err(error)) => json::error_response(&error, None),
+            Route::Query | Route::AwsJson => {}
+        }
+        match (route, &mut request.context(info, &self.proxies)) {
+            (Route::Grpc, Ok(context)) => grpc::serve(self, request, context, info).await,
+            (Route::Grpc, Err(error)) => grpc_status::error_to_status(error, None).into_http(),
+            (Route::Query, Ok(context)) => Box::pin(query::serve(self, request, context)).await,
+            (_, Ok(context)) => json::serve(self, request, context).await,
+            (_, Err(error)) => json::error_response(error, None),
         }
     }
 }
@@ -243,43 +235,4 @@ fn body_error(error: BodyError) -> Error {
 
 fn serialization_error(text: &'static str) -> Error {
     Error::new(ErrorCode::SerializationException, text)
-}
-
-/// Adds headers that name the leader and the log index of the View that the request used.
-fn add_index_and_leader_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
-    if let Some(index) = index {
-        headers.insert(
-            const { HeaderName::from_static("x-keystead-index") },
-            HeaderValue::from(index),
-        );
-    }
-    if let Some(leader) = leader.and_then(|leader| HeaderValue::from_str(leader).ok()) {
-        headers.insert(const { HeaderName::from_static("x-keystead-leader") }, leader);
-    }
-}
-
-/// Adds the headers that every response has: no caching, and the request id.
-fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestId>) {
-    let headers = response.headers_mut();
-    let no_cache = "no-cache, no-store, must-revalidate, private";
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(no_cache));
-    headers.insert(header::EXPIRES, HeaderValue::from_static("0"));
-    headers.insert(header::PRAGMA, HeaderValue::from_static("no-cache"));
-    let id = request_id.and_then(|id| HeaderValue::try_from(id.to_string()).ok());
-    if let Some(id) = id {
-        headers.insert(const { HeaderName::from_static("x-amzn-requestid") }, id);
-    }
-}
-
-fn full_response(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Body> {
-    let mut response = Response::new(Body::new(Full::new(body)));
-    *response.status_mut() = status;
-    response.headers_mut().reserve(RESPONSE_HEADERS);
-    let content_type = HeaderValue::from_static(content_type);
-    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    response
-}
-
-fn text_response(status: StatusCode, text: &'static str) -> Response<Body> {
-    full_response(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
 }

@@ -4,22 +4,29 @@
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
+use keystead_access::context::RequestContext;
 use keystead_access::credentials::Credentials;
 use keystead_access::token_proof;
 use keystead_api::Error;
 use keystead_api::query::{self, Fault, FaultCode, Params, ResponseFormat, messages};
 use keystead_iam::service::Service;
-use keystead_sigv4::{QuerySignature, ReceivedRequest, scoped_region, scoped_service};
+use keystead_sigv4::{QuerySignature, scoped_region, scoped_service};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
+use super::Frontend;
 use super::request::HttpRequest;
-use super::{Frontend, add_common_headers, full_response};
+use super::response::{add_common_headers, full_response};
 
-pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
-    let HttpRequest { head, body, mut context, .. } = request;
+pub(super) async fn serve(
+    front: &Frontend,
+    request: HttpRequest,
+    context: &mut RequestContext,
+) -> Response<Body> {
+    let HttpRequest { mut received, body, .. } = request;
+    let head = &received.head;
     let (request_id, format) = (context.request_id, response_format(&head.headers));
-    let (form, presigned) = match parse_form(&head, body.as_ref()) {
+    let (form, presigned) = match parse_form(head, body.as_ref()) {
         Ok((form, presigned)) => (Ok(form), presigned),
         Err(fault) => (Err(fault), None),
     };
@@ -33,10 +40,10 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
     let scope = scope_part(2).flatten().or_else(|| scoped_region(&head.headers));
     let region =
         front.regions.signed_or_default(|| scope.filter(|_| !front.regions.share_iam())).await;
-    let signed = ReceivedRequest { head, presigned, body: body.unwrap_or_default() };
-    context.credentials = Credentials::Signature(Box::new(signed));
+    (received.presigned, received.body) = (presigned, body.unwrap_or_default());
+    context.credentials = Credentials::Signature(received);
     let result = match region {
-        Some(region) => service.invoke(&region.server, &region.audit, &context, form, format).await,
+        Some(region) => service.invoke(&region.server, &region.audit, context, form, format).await,
         None => Err(messages::internal()),
     };
     let mut response = match result {

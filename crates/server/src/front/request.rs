@@ -4,16 +4,18 @@ use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use http::HeaderMap;
-use http::header::{self, AsHeaderName, HeaderName};
+use http::header::{self, AsHeaderName};
 use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Request};
 use keystead_access::context::{ClientInfo, Invocation, RequestContext};
 use keystead_api::Error;
 use keystead_audit::{AsText, TlsDetails};
+use keystead_net::body::RequestBody;
 use keystead_net::budget::Reservation;
 use keystead_net::client_certificate::{self, CertIdentity};
 use keystead_net::proxies::Proxies;
 use keystead_region::throttle::Connection;
+use keystead_sigv4::{ReceivedRequest, header_value_text};
 use keystead_telemetry::{RequestTrace, TRACEPARENT_HEADER};
 use rustls::ServerConnection;
 use tokio::sync::Semaphore;
@@ -60,64 +62,99 @@ impl ConnectionInfo {
     }
 }
 
-/// A fully read request. The protocol adapter later adds the credentials to `context`.
+/// A fully read request.
 pub(super) struct HttpRequest {
-    pub head: Parts,
+    /// What a signature covers.
+    pub received: Box<ReceivedRequest>,
     /// The body, or the error that prevented reading it.
     pub body: Result<Bytes, Error>,
-    pub context: RequestContext,
     /// The memory that the listener has reserved. A batch needs more.
     pub memory: Weak<Reservation>,
 }
 
 impl HttpRequest {
-    /// Fails only if the random number generator fails.
-    pub fn new(
-        mut head: Parts,
-        body: Result<Bytes, Error>,
+    pub fn new(request: Request<RequestBody>, body: Result<Bytes, Error>) -> Self {
+        // A cancelled request keeps running, and must not keep the reservation.
+        let memory = Arc::downgrade(&request.body().reservation);
+        let (head, signed) = (request.into_parts().0, body.clone().unwrap_or_default());
+        Self {
+            received: Box::new(ReceivedRequest { head, presigned: None, body: signed }),
+            body,
+            memory,
+        }
+    }
+
+    /// The protocol adapter later adds the credentials. Fails only if the random number generator fails.
+    pub fn context(
+        &self,
         info: &ConnectionInfo,
         proxies: &Proxies,
-    ) -> Result<Self, Error> {
-        // A cancelled request keeps running, and must not keep the reservation.
-        let memory = head.extensions.get().map_or_else(Weak::new, Arc::downgrade);
-        head.extensions.clear();
-        let headers = &head.headers;
-        let text = |name: HeaderName| header_text(headers, name).map(str::to_owned);
-        let origin = proxies.client(info.remote_ip, headers);
+    ) -> Result<RequestContext, Error> {
+        let head = &self.received.head;
+        let (found, origin) =
+            (ContextHeaders::find(&head.headers), proxies.client(info.remote_ip, &head.headers));
+        let text = |value| Option::and_then(value, header_value_text);
         let client = ClientInfo {
             address: origin.address,
             is_secure: origin.used_tls.unwrap_or(info.tls.is_some()),
             tls: info
                 .tls
                 .clone()
-                .map(|tls| TlsDetails { client_provided_host_header: host_of(&head), ..tls }),
-            user_agent: header_text(headers, header::USER_AGENT).map(Arc::from),
-            referer: text(header::REFERER),
-            source_arn: text(const { HeaderName::from_static("x-amz-source-arn") }),
-            source_account: text(const { HeaderName::from_static("x-amz-source-account") }),
-            expected_policy: text(
-                const { HeaderName::from_static(keystead_review_api::IF_POLICY_HEADER) },
-            ),
+                .map(|tls| TlsDetails { client_provided_host_header: host_of(head), ..tls }),
+            user_agent: text(found.user_agent).map(Arc::from),
+            referer: text(found.referer).map(str::to_owned),
+            source_arn: text(found.source_arn).map(str::to_owned),
+            source_account: text(found.source_account).map(str::to_owned),
+            expected_policy: text(found.expected_policy).map(str::to_owned),
         };
-        let trace = RequestTrace::start(header_text(
-            headers,
-            const { HeaderName::from_static(TRACEPARENT_HEADER) },
-        ));
+        let trace = RequestTrace::start(text(found.traceparent));
         let mut context = RequestContext::new(client, info.throttle_connection.clone(), trace)?;
-        if let (Some(id), Ok(body)) = (
-            text(const { HeaderName::from_static(INVOCATION_ID_HEADER) })
-                .or_else(|| text(const { HeaderName::from_static(GRPC_REQUEST_ID_HEADER) })),
-            &body,
-        ) {
+        let mut ids = [found.invocation_id, found.grpc_request_id].into_iter().flatten();
+        if let (Some(id), Ok(body)) = (ids.find(|id| id.as_bytes().is_ascii()), &self.body) {
             let query = head.uri.query().unwrap_or_default().to_owned();
-            context.invocation = Some(Invocation { id, body: body.clone(), query });
+            context.invocation = Some(Invocation { id: id.clone(), body: body.clone(), query });
         }
-        Ok(Self { head, body, context, memory })
+        Ok(context)
+    }
+}
+
+/// The first value of each header that the context needs.
+#[derive(Default)]
+struct ContextHeaders<'a> {
+    user_agent: Option<&'a HeaderValue>,
+    referer: Option<&'a HeaderValue>,
+    source_arn: Option<&'a HeaderValue>,
+    source_account: Option<&'a HeaderValue>,
+    expected_policy: Option<&'a HeaderValue>,
+    traceparent: Option<&'a HeaderValue>,
+    invocation_id: Option<&'a HeaderValue>,
+    grpc_request_id: Option<&'a HeaderValue>,
+}
+
+impl<'a> ContextHeaders<'a> {
+    /// One pass costs less than hashing each name.
+    fn find(headers: &'a HeaderMap) -> Self {
+        let mut found = Self::default();
+        for (name, value) in headers {
+            let first = match name.as_str() {
+                "user-agent" => &mut found.user_agent,
+                "referer" => &mut found.referer,
+                "x-amz-source-arn" => &mut found.source_arn,
+                "x-amz-source-account" => &mut found.source_account,
+                keystead_review_api::IF_POLICY_HEADER => &mut found.expected_policy,
+                TRACEPARENT_HEADER => &mut found.traceparent,
+                INVOCATION_ID_HEADER => &mut found.invocation_id,
+                GRPC_REQUEST_ID_HEADER => &mut found.grpc_request_id,
+                _ => continue,
+            };
+            first.get_or_insert(value);
+        }
+        found
     }
 }
 
 pub(super) fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    headers.get(name)?.to_str().ok()
+    header_value_text(headers.get(name)?)
 }
 
 /// HTTP/2 has the host in the URI.

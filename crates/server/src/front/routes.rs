@@ -1,9 +1,6 @@
 //! Selects the protocol that serves a request.
 
-use http::request::Parts;
-use http::{HeaderMap, Method};
-
-use super::request::header_text;
+use http::{HeaderMap, Method, Request, Uri};
 
 pub(super) const JWKS_PATH: &str = "/.well-known/jwks.json";
 
@@ -17,22 +14,18 @@ pub(super) enum Route {
     NotFound,
 }
 
-/// A predicate, and the route for the requests that match it.
-type Rule = (fn(&Parts) -> bool, Route);
-
-/// The first rule that matches decides.
-const RULES: [Rule; 6] = [
-    (|head| head.uri.path().ends_with(JWKS_PATH), Route::Jwks),
-    (|head| is_grpc(&head.headers), Route::Grpc),
-    (|head| head.uri.path() != "/", Route::NotFound),
-    (|head| head.method == Method::GET && has_action_in_url(head), Route::Query),
-    (|head| head.method != Method::POST, Route::NotFound),
-    (|head| is_form(&head.headers), Route::Query),
-];
-
 impl Route {
-    pub(super) fn for_request(head: &Parts) -> Self {
-        RULES.iter().find(|(matches, _)| matches(head)).map_or(Self::AwsJson, |(_, route)| *route)
+    pub(super) fn for_request<B>(request: &Request<B>) -> Self {
+        let (path, headers) = (request.uri().path(), request.headers());
+        match *request.method() {
+            _ if path.ends_with(JWKS_PATH) => Self::Jwks,
+            _ if is_grpc(headers) => Self::Grpc,
+            _ if path != "/" => Self::NotFound,
+            Method::GET if has_action(request.uri()) => Self::Query,
+            Method::POST if is_form(headers) => Self::Query,
+            Method::POST => Self::AwsJson,
+            _ => Self::NotFound,
+        }
     }
 }
 
@@ -47,9 +40,10 @@ pub(super) fn is_form(headers: &HeaderMap) -> bool {
 }
 
 fn has_content_type(headers: &HeaderMap, prefix: &str) -> bool {
-    header_text(headers, http::header::CONTENT_TYPE).is_some_and(|given| given.starts_with(prefix))
+    let given = headers.get(http::header::CONTENT_TYPE).map(|value| value.as_bytes());
+    given.is_some_and(|given| given.starts_with(prefix.as_bytes()) && given.is_ascii())
 }
 
-fn has_action_in_url(head: &Parts) -> bool {
-    head.uri.query().unwrap_or_default().split('&').any(|pair| pair.starts_with("Action="))
+fn has_action(url: &Uri) -> bool {
+    url.query().unwrap_or_default().split('&').any(|pair| pair.starts_with("Action="))
 }

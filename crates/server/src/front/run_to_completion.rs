@@ -20,8 +20,8 @@ impl<F> RunToCompletion<F>
 where
     F: Future<Output: Send> + Send + 'static,
 {
-    pub(super) fn new(request: F, detached: &TaskTracker) -> Self {
-        Self { future: Some(Box::pin(request)), detached_tasks: detached.clone() }
+    pub(super) fn new(request: F, detached_tasks: TaskTracker) -> Self {
+        Self { future: Some(Box::pin(request)), detached_tasks }
     }
 }
 

@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::Request;
-use hyper::body::Incoming;
 use keystead_api::messages;
 use keystead_crypto::random;
+use keystead_net::body::RequestBody;
 use keystead_net::listener::{Listener, ResponseFuture};
 use keystead_types::RequestId;
 use rustls::ServerConnection;
@@ -23,7 +23,7 @@ impl Service for SealedService {
 
     fn connection_info(&self, _peer: IpAddr, _session: Option<&ServerConnection>) {}
 
-    fn answer(self: Arc<Self>, request: Request<Incoming>, (): ()) -> ResponseFuture {
+    fn answer(self: Arc<Self>, request: Request<RequestBody>, (): ()) -> ResponseFuture {
         Box::pin(async move {
             let (headers, error) = (request.headers(), messages::node_sealed());
             let id = random::bytes().ok().map(RequestId::from_random);
