@@ -69,9 +69,14 @@ impl<'a> Requester<'a> {
             self.principal_policies.identity.iter().map(NamedPolicy::as_document).collect();
         let session: Vec<NamedDocument<'_>> =
             self.session_policies.iter().map(SessionPolicy::as_document).collect();
-        let encryption_context = resource.condition_values.encryption_context();
+        // Only the constraints of grants need the encryption context.
+        let key = resource.key().filter(|key| self.condition_context.view.grant_count(key.id) > 0);
+        let has_grants =
+            key.is_some() || matches!(resource.resolved_target, ResolvedTarget::Grant { .. });
+        let encryption_context =
+            if has_grants { resource.condition_values.encryption_context() } else { Vec::new() };
         let operation = grant_operation(resource);
-        let grants = resource.key().map(|key| self.grants(key, operation, &encryption_context));
+        let grants = key.map(|key| self.grants(key, operation, &encryption_context));
         let prepared: Vec<_> =
             grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
         let grants: Vec<_> = prepared.iter().map(PreparedGrant::as_policy_grant).collect();

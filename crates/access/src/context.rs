@@ -1,5 +1,6 @@
 //! The protocol-independent context of a request: everything except its operation and input.
 
+use std::cell::RefCell;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,6 +21,7 @@ use keystead_types::{Principal, Region, RequestId, UnixMillis};
 use crate::batch_caller::BatchCaller;
 use crate::credentials::Credentials;
 
+const IDS_PER_DRAW: usize = 64;
 const MAX_USER_AGENT_CHARS: usize = 1024;
 /// The parameters of a presigned URL that belong to its signature. A retry may be signed again.
 const SIGNATURE_PARAMETERS: [&str; 7] = [
@@ -184,9 +186,19 @@ fn without_signature(query: &str) -> String {
     query.split('&').filter(|pair| !is_signature(pair)).collect::<Vec<_>>().join("&")
 }
 
-/// Returns a request id and an event id. One call draws both, because each call has a high cost.
+/// Returns a request id and an event id. They are public, so they can be drawn ahead: each call of the
+/// generator has a high cost.
 fn draw_ids(now: UnixMillis) -> Result<(RequestId, RequestId), Error> {
-    let drawn = random::bytes::<24>().map_err(|_| messages::internal())?;
+    thread_local! {
+        static UNUSED: RefCell<Vec<[u8; 24]>> = const { RefCell::new(Vec::new()) };
+    }
+    let drawn = UNUSED.with_borrow_mut(|unused| {
+        if unused.is_empty() {
+            unused.extend_from_slice(random::bytes::<{ 24 * IDS_PER_DRAW }>().ok()?.as_chunks().0);
+        }
+        unused.pop()
+    });
+    let drawn = drawn.ok_or_else(messages::internal)?;
     let request_id = RequestId::from_random(std::array::from_fn(|at| drawn[at]));
     Ok((request_id, event_id(now, std::array::from_fn(|at| drawn[16 + at]))))
 }

@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use keystead_api::query::{Fault, FaultCode};
@@ -157,7 +157,7 @@ pub async fn run<H: RequestHandler>(
         Err(_) => Err(H::Fault::audit_write_error()),
     };
     let index = event.additional_event_data.as_ref().and_then(|data| data.keystead_index);
-    let leader = region.node().leader().map(|(_, member)| member.name);
+    let leader = region.node().leader_name();
     if event.read_only == Some(false) {
         // If this fails, the record of the change is still safe in the replicated state.
         let _ = Box::pin(audit.record_changes(region.node().id(), region.view())).await;
@@ -265,15 +265,16 @@ fn record_identity_use(
     request: &RequestContext,
     service: &str,
 ) {
+    static KMS: LazyLock<Arc<str>> = LazyLock::new(|| "kms".into());
     let id = match (&caller.principal, &caller.session, &caller.access_key_id) {
         (Principal::Session { id, .. }, _, _) => id.clone(),
-        (_, None, Some(key)) => key.as_str().into(),
+        (_, None, Some(key)) => key.clone().into(),
         _ => return,
     };
     region.identity_uses.record(IdentityUse {
         id,
         used_at: request.arrived_at,
-        service: service.into(),
+        service: if service == &**KMS { KMS.clone() } else { service.into() },
     });
 }
 

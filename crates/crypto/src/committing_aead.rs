@@ -7,6 +7,7 @@
 //! Its inputs are the long-lived key, the header, the salt and the caller's associated data.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
+use smallvec::SmallVec;
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, DecryptError};
@@ -35,7 +36,7 @@ pub(crate) fn encrypt(
     sealed.extend_from_slice(&random::bytes::<SALT_LEN>()?);
     let message = MessageKeys::derive(key, label, &sealed, binding)?;
     sealed.extend_from_slice(message.commitment());
-    let aad = [&sealed, binding].concat();
+    let aad = associated_data(&sealed, binding);
     let iv_at = sealed.len();
     sealed.extend_from_slice(&[0; IV_LEN]);
     sealed.extend_from_slice(plaintext);
@@ -64,7 +65,7 @@ pub(crate) fn decrypt(
     let (iv, rest) = rest.split_at(IV_LEN);
     let message =
         MessageKeys::derive(key, label, salted_header, binding).map_err(|_| DecryptError)?;
-    let aad = [salted_header, commitment, binding].concat();
+    let aad = associated_data(&sealed[..salted_header.len() + COMMITMENT_LEN], binding);
     let iv = Nonce::try_assume_unique_for_key(iv).map_err(|_| DecryptError)?;
     let mut plaintext = Zeroizing::new(rest.to_vec());
 
@@ -80,8 +81,16 @@ pub(crate) fn decrypt(
     Ok(plaintext)
 }
 
+/// `start` is the header, the salt and the commitment.
+fn associated_data(start: &[u8], binding: &[u8]) -> SmallVec<[u8; 256]> {
+    let mut aad = SmallVec::with_capacity(start.len() + binding.len());
+    aad.extend_from_slice(start);
+    aad.extend_from_slice(binding);
+    aad
+}
+
 /// The AES key and the commitment of one message. Kept on the heap, so that moves leave no copies.
-struct MessageKeys(Zeroizing<Vec<u8>>);
+struct MessageKeys(Box<Zeroizing<[u8; KEY_LEN + COMMITMENT_LEN]>>);
 
 impl MessageKeys {
     fn derive(
@@ -90,8 +99,8 @@ impl MessageKeys {
         salted_header: &[u8],
         binding: &[u8],
     ) -> Result<Self, CryptoError> {
-        let mut keys = Zeroizing::new(vec![0; KEY_LEN + COMMITMENT_LEN]);
-        kbkdf::derive(key, label, &[salted_header, &digest::sha384(binding)], &mut keys)?;
+        let mut keys = Box::new(Zeroizing::new([0; KEY_LEN + COMMITMENT_LEN]));
+        kbkdf::derive(key, label, &[salted_header, &digest::sha384(binding)], &mut keys[..])?;
         Ok(Self(keys))
     }
 

@@ -22,13 +22,15 @@ pub struct ContextTooLong;
 
 impl CanonicalContext {
     pub fn from_map(pairs: &BTreeMap<String, String>) -> Result<Self, ContextTooLong> {
-        let characters: usize =
-            pairs.iter().map(|(key, value)| key.chars().count() + value.chars().count()).sum();
-        if characters > MAX_CHARACTERS {
+        let length: usize = pairs.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let characters =
+            pairs.iter().map(|(key, value)| key.chars().count() + value.chars().count());
+        if length > MAX_CHARACTERS && characters.sum::<usize>() > MAX_CHARACTERS {
             return Err(ContextTooLong);
         }
         let count = u32::try_from(pairs.len()).map_err(|_| ContextTooLong)?;
-        let mut bytes = count.to_be_bytes().to_vec();
+        let mut bytes = Vec::with_capacity(4 + 4 * pairs.len() + length);
+        bytes.extend_from_slice(&count.to_be_bytes());
         // Strings in a `BTreeMap` are ordered by their bytes already.
         for text in pairs.iter().flat_map(|(key, value)| [key, value]) {
             let len = u16::try_from(text.len()).map_err(|_| ContextTooLong)?;

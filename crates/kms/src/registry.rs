@@ -1,8 +1,7 @@
 //! Maps the name of each KMS operation to its handler.
 
-use std::collections::HashMap;
-
 use bytes::Bytes;
+use foldhash::HashMap;
 use futures::future::BoxFuture;
 use keystead_access::context::RequestContext;
 use keystead_access::pipeline::Reply;
@@ -19,7 +18,7 @@ pub struct Registry(HashMap<&'static str, Handler>);
 
 impl Default for Registry {
     fn default() -> Self {
-        let mut registry = Self(HashMap::new());
+        let mut registry = Self(HashMap::default());
         visit_all_operations(&mut registry);
         registry
     }

@@ -80,7 +80,9 @@ pub(crate) async fn authorise<'a>(
     let (region, account, now) = (call.region, call.account(), call.now());
     let via_service = call.caller.via_service().is_some();
     let resolver = Resolver { view: &call.view, region, account, via_service, now };
-    for target in plan.targets? {
+    let targets = plan.targets?;
+    call.resources.reserve_exact(targets.len());
+    for target in targets {
         call.resources.push(resolver.resolve(target)?);
     }
     (rules.add_cross_resource_conditions)(&mut call.resources);

@@ -3,6 +3,8 @@
 //! Every statement is evaluated for every request, so `explain` only has to run the same evaluation
 //! with a callback that records each result.
 
+use smallvec::{SmallVec, smallvec};
+
 use crate::caller::{PrincipalMatch, Principals};
 use crate::condition::Condition;
 use crate::document::{Document, Effect, Statement};
@@ -149,12 +151,12 @@ fn allow_paths<'a>(
     key: Option<(Kind, Matches<'a>)>,
     grants: Matches<'a>,
     own: Option<DecidedBy<'a>>,
-) -> Vec<AllowPath<'a>> {
+) -> SmallVec<[AllowPath<'a>; 5]> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
         // Without a resource policy, only identity policies in the owning account can allow.
         let by = own.filter(|_| at_home);
-        return vec![AllowPath {
+        return smallvec![AllowPath {
             allowed_by: by,
             needs_identity_policy: false,
             needs_boundary_and_session: true,
@@ -164,7 +166,7 @@ fn allow_paths<'a>(
     let of_no_account =
         query.caller.is_service() || (kind == Kind::Trust && query.caller.is_federated_provider());
     let foreign = !at_home && !of_no_account;
-    vec![
+    smallvec![
         AllowPath {
             allowed_by: key.exact_allow,
             needs_identity_policy: foreign,

@@ -331,6 +331,10 @@ impl Node {
         self.core.leader()
     }
 
+    pub fn leader_name(&self) -> Option<String> {
+        self.core.read_leader(|_, member| member.name.clone())
+    }
+
     /// Whether this node has never been a member of a cluster.
     pub fn has_never_joined(&self) -> bool {
         let watch = self.core.raft.metrics();

@@ -106,13 +106,17 @@ impl Core {
 
     /// Returns the leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<(NodeId, Member)> {
+        self.read_leader(|id, member| (id, member.clone()))
+    }
+
+    pub(crate) fn read_leader<T>(&self, read: impl FnOnce(NodeId, &Member) -> T) -> Option<T> {
         let server_metrics = self.server_metrics.borrow_watched();
         let id = server_metrics.current_leader?;
         if id == self.node_id.0 && server_metrics.state != ServerState::Leader {
             return None;
         }
-        let member = server_metrics.membership_config.membership().get_node(&id)?.clone();
-        Some((NodeId(id), member))
+        let member = server_metrics.membership_config.membership().get_node(&id)?;
+        Some(read(NodeId(id), member))
     }
 
     /// Whether this node leads, as far as it knows.

@@ -1,9 +1,9 @@
 //! The names and descriptions of all metrics.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use keystead_types::Region;
 use metrics::{
     Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge,

@@ -2,11 +2,12 @@
 //! reports them to the replicated state in batches, so the cost does not grow with the use count.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::hash::{BuildHasher, Hash, RandomState};
+use std::hash::{BuildHasher, Hash};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use foldhash::HashMap;
+use foldhash::quality::RandomState;
 use keystead_state::limits::KEY_USES_PER_COMMAND;
 use keystead_state::{IdentityUse, KeyUse, View};
 use keystead_types::{KeyId, UnixMillis};
@@ -82,7 +83,7 @@ impl<U: ResourceUse> Default for UsageTracker<U> {
 impl<U: ResourceUse> UsageTracker<U> {
     pub fn new() -> Self {
         let shards = std::array::from_fn(|_| Mutex::default());
-        Self { shards, hasher: RandomState::new() }
+        Self { shards, hasher: RandomState::default() }
     }
 
     /// Records a use, unless a later use of the resource is already recorded.

@@ -50,7 +50,10 @@ impl Operation for GenerateDataKey {
             ciphertext_blob: Some(sealed.blob),
             plaintext,
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
-            key_material_id: sealed.material_id.filter(|_| call.recipient.is_none()),
+            key_material_id: sealed
+                .material_id
+                .map(|id| id.to_string())
+                .filter(|_| call.recipient.is_none()),
             ciphertext_for_recipient,
         })
     }

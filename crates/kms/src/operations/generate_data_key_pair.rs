@@ -61,7 +61,7 @@ impl Operation for GenerateDataKeyPair {
             public_key: Some(pair.public_key.into()),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
             key_pair_spec: input.key_pair_spec,
-            key_material_id: sealed.material_id,
+            key_material_id: sealed.material_id.map(|id| id.to_string()),
             ciphertext_for_recipient,
         })
     }

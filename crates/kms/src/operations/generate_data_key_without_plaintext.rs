@@ -45,7 +45,7 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
         Ok(kms::GenerateDataKeyWithoutPlaintextResponse {
             ciphertext_blob: Some(sealed.blob),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
-            key_material_id: sealed.material_id,
+            key_material_id: sealed.material_id.map(|id| id.to_string()),
         })
     }
 

@@ -75,7 +75,7 @@ impl Operation for ReEncrypt {
             source_encryption_algorithm: self.source.response_algorithm(),
             destination_encryption_algorithm: self.destination.response_algorithm(),
             source_key_material_id,
-            destination_key_material_id: ciphertext.material_id,
+            destination_key_material_id: ciphertext.material_id.map(|id| id.to_string()),
         })
     }
 

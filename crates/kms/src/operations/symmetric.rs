@@ -5,6 +5,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::blob::{self, ParsedBlob};
 use keystead_crypto::context::CanonicalContext;
 use keystead_state::Key;
+use keystead_types::MaterialId;
 use zeroize::Zeroizing;
 
 use super::{Call, custom_store_key};
@@ -13,7 +14,7 @@ use super::{Call, custom_store_key};
 pub(super) struct Ciphertext {
     pub(super) blob: Bytes,
     /// `None` for an asymmetric key and for a key in a custom key store, as in AWS.
-    pub(super) material_id: Option<String>,
+    pub(super) material_id: Option<MaterialId>,
 }
 
 /// Encrypts under a key's current material.
@@ -32,7 +33,7 @@ pub(super) async fn encrypt(
     }
     let blob = blob::encrypt(&material, &key.id, &record.id, context, plaintext)
         .map_err(|_| messages::internal())?;
-    Ok(Ciphertext { blob: blob.into(), material_id: Some(record.id.to_string()) })
+    Ok(Ciphertext { blob: blob.into(), material_id: Some(record.id) })
 }
 
 /// Decrypts a ciphertext with the key material that its header names.
