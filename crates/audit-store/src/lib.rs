@@ -46,6 +46,7 @@ pub use gap::Gap;
 pub use lines::LineSource;
 pub use log::{Log, LogName, Position};
 pub use log_file::log_file_to_lines;
+pub use merkle::Leaf;
 pub use note::{Checkpoint, Signer, Verifier};
 pub use proof::Proof;
 pub use query::{Cursor, Found, Page, Query};

@@ -33,6 +33,17 @@ impl Hash {
         Self(sha256(&[&[0], record].concat()))
     }
 
+    /// Hashes each record, and allocates only once.
+    pub fn of_leaves<'a>(records: impl Iterator<Item = &'a [u8]>) -> impl Iterator<Item = Self> {
+        records.scan(Vec::new(), |input, record| {
+            input.clear();
+            input.reserve(1 + record.len());
+            input.push(0);
+            input.extend_from_slice(record);
+            Some(Self(sha256(input)))
+        })
+    }
+
     fn of_children(left: Self, right: Self) -> Self {
         let mut input = [1; 65];
         input[1..33].copy_from_slice(&left.0);
@@ -42,6 +53,17 @@ impl Hash {
 
     pub fn fingerprint(self) -> Fingerprint {
         std::array::from_fn(|at| self.0[at])
+    }
+}
+
+/// The hash of a record that goes to several logs.
+#[derive(Clone, Copy)]
+pub struct Leaf(pub(crate) Hash);
+
+impl Leaf {
+    /// Returns `None` if the line has no line feed.
+    pub fn of_line(line: &[u8]) -> Option<Self> {
+        line.strip_suffix(b"\n").map(Hash::of_leaf).map(Self)
     }
 }
 

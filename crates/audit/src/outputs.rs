@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use keystead_audit_store::{ChangeId, LogName, Store};
+use keystead_audit_store::{ChangeId, Leaf, LogName, Store};
 use keystead_types::UnixMillis;
 
 use crate::io_error::at;
@@ -30,9 +30,15 @@ impl Outputs {
         self.sinks.iter().try_for_each(|sink| sink.append(lines))
     }
 
-    pub fn append(&self, log: LogName, lines: &[u8], change: Option<ChangeId>) -> io::Result<()> {
+    pub fn append(
+        &self,
+        log: LogName,
+        lines: &[u8],
+        known: &[Leaf],
+        change: Option<ChangeId>,
+    ) -> io::Result<()> {
         let Some(store) = &self.store else { return Ok(()) };
-        store.log(log).append(lines, change).map_err(at(store.dir()))
+        store.log(log).append_hashed(lines, known, change).map_err(at(store.dir()))
     }
 
     pub fn adopt(&self, log: LogName, lines: &[u8]) -> io::Result<()> {

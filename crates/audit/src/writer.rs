@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use keystead_audit_store::{ChangeId, LogName, Record};
+use keystead_audit_store::{ChangeId, Leaf, LogName, Record};
 use keystead_types::{Region, UnixMillis};
 
 use crate::change::{change_id, change_line, changes_after};
@@ -161,26 +162,30 @@ impl Writer {
     /// among the changes, so none gets one twice after a failure. Returns whether there were any.
     fn append(&mut self, batch: &Batch) -> io::Result<bool> {
         let outputs = &self.shared.outputs;
-        let [mut plain, mut requests, mut changes] = [const { Vec::new() }; 3];
+        let [mut plain, mut requests, mut changes] = <[ChangeLines; 3]>::default();
         let (written, mut last) = (*lock(&self.shared.last_change), None);
         if let Some((node, view)) = &batch.view {
             let [in_requests, in_changes] =
                 [LogName::Requests, LogName::Changes].map(|log| outputs.last_change(log));
             for change in changes_after(view, written) {
                 let id = change_id(view, change.number);
-                let (line, is_own) = (change_line(view, change), change.node_id == node.0);
+                let (line, is_own) = (Rc::new(change_line(view, change)), change.node_id == node.0);
+                let leaf = outputs.store.as_ref().and_then(|_| Leaf::of_line(&line));
                 for (lines, is_wanted) in [
                     (&mut plain, is_own && id.is_after(self.last_plain_change)),
                     (&mut requests, is_own && id.is_after(in_requests)),
                     (&mut changes, id.is_after(in_changes)),
                 ] {
-                    lines.extend_from_slice(if is_wanted { &line } else { &[] });
+                    if is_wanted {
+                        lines.lines.push(line.clone());
+                        lines.leaves.extend(leaf);
+                    }
                 }
                 last = Some(id);
             }
         }
         let advanced = |before| last.filter(|last| last.is_after(before)).or(before);
-        if let Err(error) = outputs.append_plain(&with_lines(plain, &batch.lines)) {
+        if let Err(error) = outputs.append_plain(&plain.before(&batch.lines)) {
             // A full disk may have taken the first lines.
             if let Some(file) = outputs.plain_file.as_ref().filter(|_| last.is_some()) {
                 self.last_plain_change = file.last_change(self.last_plain_change);
@@ -188,12 +193,13 @@ impl Writer {
             return Err(error);
         }
         self.last_plain_change = advanced(self.last_plain_change);
-        for (log, lines) in [
-            (LogName::Requests, with_lines(requests, &batch.lines)),
-            (LogName::Changes, with_lines(changes, &batch.local_changes)),
+        for (log, first, others) in [
+            (LogName::Requests, requests, &batch.lines),
+            (LogName::Changes, changes, &batch.local_changes),
         ] {
+            let lines = first.before(others);
             if !lines.is_empty() || last.is_some() {
-                outputs.append(log, &lines, advanced(outputs.last_change(log)))?;
+                outputs.append(log, &lines, &first.leaves, advanced(outputs.last_change(log)))?;
             }
         }
         *lock(&self.shared.last_change) = last.or(written);
@@ -222,7 +228,7 @@ impl Writer {
                 Some(log) if reserve.as_ref().is_some_and(|reserve| reserve.has_found_lines) => {
                     shared.outputs.adopt(log, &lines)?
                 }
-                Some(log) => shared.outputs.append(log, &lines, None)?,
+                Some(log) => shared.outputs.append(log, &lines, &[], None)?,
             }
             *copied = reserved.len();
         }
@@ -244,7 +250,19 @@ impl Writer {
     }
 }
 
-/// The changes come first, because the other requests of a batch may have seen them.
-fn with_lines(changes: Vec<u8>, lines: &[u8]) -> Cow<'_, [u8]> {
-    if changes.is_empty() { lines.into() } else { [&changes, lines].concat().into() }
+/// The lines of replicated changes for one output, and their hashes.
+#[derive(Default)]
+struct ChangeLines {
+    lines: Vec<Rc<Vec<u8>>>,
+    leaves: Vec<Leaf>,
+}
+
+impl ChangeLines {
+    /// The changes come first, because the other requests of a batch may have seen them.
+    fn before<'a>(&self, others: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.lines.is_empty() {
+            return others.into();
+        }
+        Vec::from_iter(self.lines.iter().map(|line| &line[..]).chain([others])).concat().into()
+    }
 }

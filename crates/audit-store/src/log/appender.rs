@@ -17,7 +17,7 @@ use crate::blocks::BlockTable;
 use crate::change_id::ChangeId;
 use crate::files::{self, lock, private_file, unless_missing};
 use crate::journal::{Entry, Header, to_line};
-use crate::merkle::{Fingerprint, Hash, Tree};
+use crate::merkle::{Fingerprint, Hash, Leaf, Tree};
 use crate::note::Checkpoint;
 use crate::record::split_lines;
 use crate::segment::{Segment, SegmentFiles, Trust};
@@ -171,7 +171,7 @@ impl Appender {
         Ok(Some(segment))
     }
 
-    pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+    pub fn append(&mut self, lines: &[u8], known: &[Leaf]) -> io::Result<()> {
         let open = self.open.as_mut().ok_or_else(|| io::Error::other("no segment is open"))?;
         let SegmentWriter { segment, records, has_unsynced_records, .. } = &*open.writer;
         if let Err(error) = records.write_all_at(lines, open.bytes) {
@@ -181,7 +181,11 @@ impl Appender {
         }
         has_unsynced_records.store(true, Ordering::Release);
         open.bytes += lines.len() as u64;
-        for leaf in split_lines(lines).map(Hash::of_leaf) {
+        debug_assert!(
+            known.iter().zip(split_lines(lines)).all(|(leaf, line)| leaf.0 == Hash::of_leaf(line))
+        );
+        let others = Hash::of_leaves(split_lines(lines).skip(known.len()));
+        for leaf in known.iter().map(|leaf| leaf.0).chain(others) {
             self.tree.push(leaf);
             open.fingerprints.push(leaf.fingerprint());
         }

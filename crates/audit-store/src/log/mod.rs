@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::change_id::ChangeId;
 use crate::files::lock;
+use crate::merkle::Leaf;
 use crate::note::{Checkpoint, Extensions, Signer};
 use crate::record::time_of;
 use crate::segment::{Segment, SegmentFiles};
@@ -109,10 +110,20 @@ impl Log {
     /// Appends whole lines, or nothing if that fails. `change` is the last replicated change that
     /// the caller has dealt with.
     pub fn append(&self, lines: &[u8], change: Option<ChangeId>) -> io::Result<()> {
+        self.append_hashed(lines, &[], change)
+    }
+
+    /// Like [`Self::append`], for a caller that has the hashes of the first lines.
+    pub fn append_hashed(
+        &self,
+        lines: &[u8],
+        known: &[Leaf],
+        change: Option<ChangeId>,
+    ) -> io::Result<()> {
         let mut appender = lock(&self.appender);
         if !lines.is_empty() {
             self.open_segment(&mut appender, time_of(lines))?;
-            appender.append(lines)?;
+            appender.append(lines, known)?;
         }
         appender.last_change = change.or(appender.last_change);
         appender.close_if_full();
@@ -125,7 +136,7 @@ impl Log {
         if !lines.is_empty() {
             self.open_segment(&mut appender, time_of(lines))?;
             let start = appender.tree.size;
-            appender.append(lines)?;
+            appender.append(lines, &[])?;
             appender.adopt_from(start);
             appender.close_if_full();
         }
