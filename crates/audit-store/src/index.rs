@@ -8,12 +8,14 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use foldhash::HashSet;
 use serde::{Deserialize, Serialize};
 
 use crate::blocks::{Block, Span};
 use crate::files::invalid;
 use crate::journal::{Journal, to_line};
 use crate::packed::MAX_FRAME_BYTES;
+use crate::record::parts::Parts;
 use crate::record::{Field, Record, Term, last_segment, split_lines};
 
 /// With these two numbers, about one block in 300 is read in vain.
@@ -53,9 +55,15 @@ pub(crate) struct IndexBuilder {
     blocks: Vec<(Block, Vec<u64>)>,
     crc: flate2::Crc,
     format: IndexFormat,
+    skips_known_parts: bool,
 }
 
 impl IndexBuilder {
+    /// Returns a quicker builder, for lines that are as a node wrote them. `verify` parses every line.
+    pub fn for_own_records(format: IndexFormat) -> Self {
+        Self { skips_known_parts: true, ..Self::new(format) }
+    }
+
     pub fn new(format: IndexFormat) -> Self {
         Self { format, ..Self::default() }
     }
@@ -63,10 +71,16 @@ impl IndexBuilder {
     /// Adds a block by its lines and their compressed form.
     pub fn add(&mut self, lines: &[u8], frame: &[u8]) {
         let mut block = Block { length: frame.len() as u64, ..Block::default() };
-        let mut hashes = Vec::new();
+        let (mut hashes, mut known) = (Vec::new(), HashSet::default());
         for line in split_lines(lines) {
             block.count(line);
-            if let Some(record) = Record::parse(line) {
+            let parts = if self.skips_known_parts { Parts::of(line) } else { None };
+            if let Some(parts) = &parts
+                && parts.recurring.iter().all(|part| known.contains(part))
+            {
+                parts.visit_own_terms(|field, value| hashes.push(term_hash(field, value)));
+            } else if let Some(record) = Record::parse(line) {
+                known.extend(parts.iter().flat_map(|parts| parts.recurring));
                 record.visit_terms(|field, value| hashes.push(term_hash(field, value)));
                 if self.format == IndexFormat::Second {
                     record.visit_later_terms(|field, value| hashes.push(term_hash(field, value)));
@@ -201,5 +215,47 @@ impl Index {
             offset += length;
         }
         Ok(blocks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each `?` becomes a digit, and each part between two `~` may be left out.
+    const TEMPLATE: &str = concat!(
+        r#"{"eventVersion":"1.11","userIdentity":{"type":"IAMUser","arn":"user/?"},"#,
+        r#""eventTime":"2026-01-01T00:00:0?Z","eventSource":"kms.amazonaws.com","#,
+        r#""eventName":"Name?","userAgent":"x,\"requestParameters\":null"~,"errorCode":"E"~,"#,
+        r#""requestParameters":{"keyId":"????"~,"aliasName":"alias/\n????"~"#,
+        r#"~,"encryptionContext":{"keyId":"????","requestParameters":"","eventID":"?"}~},"#,
+        r#""responseElements":null,"additionalEventData":{"keysteadIndex":?"#,
+        r#"~,"keysteadSourceAccessKey":"A????"~~,"keysteadFipsUnapproved":["F????"]~},"#,
+        r#""requestID":"R????????","eventID":"E????????"~,"readOnly":true~,"#,
+        r#""resources":[{"type":"Key","ARN":"key/K?"}],"recipientAccountId":"1"}"#,
+        "\n",
+    );
+
+    #[test]
+    fn skipping_known_parts_changes_no_term() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for count in (1..20).cycle().take(200) {
+            let template = TEMPLATE.repeat(count);
+            let kept = template.split('~').enumerate().filter(|(at, _)| at % 2 == 0 || rng.bool());
+            let mut lines = String::from_iter(kept.map(|(_, part)| part)).into_bytes();
+            lines
+                .iter_mut()
+                .filter(|byte| **byte == b'?')
+                .for_each(|byte| *byte = rng.u8(b'1'..=b'2'));
+            assert!(
+                split_lines(&lines).all(|line| Parts::of(line).and(Record::parse(line)).is_some())
+            );
+            let [quick, exact] = [IndexBuilder::for_own_records, IndexBuilder::new].map(|new| {
+                let mut builder = new(IndexFormat::Second);
+                builder.add(&lines, b"");
+                builder.blocks.remove(0).1
+            });
+            assert_eq!(quick, exact);
+        }
     }
 }

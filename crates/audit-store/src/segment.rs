@@ -258,7 +258,8 @@ impl Segment {
         {
             return Err(files::invalid("its length was changed"));
         }
-        let (mut compressor, mut index) = (packed::compressor()?, IndexBuilder::new(format));
+        let (mut compressor, mut index) =
+            (packed::compressor()?, IndexBuilder::for_own_records(format));
         files::replace(&self.files.packed(), |packed| {
             plain.blocks.iter().try_for_each(|block| {
                 let lines = &plain.read(block)?;

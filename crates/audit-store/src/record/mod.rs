@@ -1,5 +1,7 @@
 //! Reads the fields of a record by which it can be found.
 
+pub(crate) mod parts;
+
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::LazyLock;
