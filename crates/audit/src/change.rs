@@ -1,5 +1,7 @@
 //! Turns a replicated record of a change into its line. Every member gets the same line.
 
+use std::sync::LazyLock;
+
 use keystead_api::messages;
 use keystead_audit_store::ChangeId;
 use keystead_crypto::digest::sha256;
@@ -8,6 +10,7 @@ use keystead_state::proto::key_event::Kind;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{ChangeRecord, KeyEvent, Outcome, Reason};
 use keystead_types::{AccountId, KeyArn, Origin, Region, RequestId, UnixMillis, lower_hex};
+use memchr::memmem::Finder;
 use prost::Message;
 use serde_json::{Value, json};
 
@@ -15,6 +18,9 @@ use crate::json::push_line;
 use crate::parameters::cloudtrail_date;
 use crate::patched_object::PatchedObject;
 use crate::{Event, EventType, Parameters, ids};
+
+static RESPONSE_FIELD: LazyLock<Finder<'_>> =
+    LazyLock::new(|| Finder::new(r#","responseElements":"#));
 
 /// Returns the id of the change with this number.
 pub(crate) fn change_id(view: &View, number: u64) -> ChangeId {
@@ -54,7 +60,9 @@ pub fn change_line(view: &View, change: &ChangeRecord) -> Vec<u8> {
             event.additional_data_mut().keystead_change = Some(id);
             push_line(&mut line, &event);
         }
-    } else if let Some(mut record) = PatchedObject::parse(&change.record) {
+    } else if let Some(mut record) =
+        PatchedObject::parse(&change.record, &RESPONSE_FIELD, "additionalEventData")
+    {
         if let Some(data) = record.field("additionalEventData") {
             (data["keysteadIndex"], data["keysteadChange"]) = (json!(change.index), json!(id));
         }
