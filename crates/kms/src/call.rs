@@ -1,7 +1,7 @@
 //! The context in which an operation is executed.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use keystead_access::authorisation_query;
 use keystead_access::authorise::Authoriser;
@@ -37,6 +37,7 @@ pub struct Call<'a> {
     pub log_index: AtomicU64,
     /// The audit record that the request's command carries. `None` for a read-only operation.
     pub record: Option<Box<ChangeRecord>>,
+    pub known_idempotency_key: OnceLock<[u8; 32]>,
 }
 
 impl Call<'_> {
@@ -55,7 +56,14 @@ impl Call<'_> {
 
     /// Returns a value that this request shares with its retries and with no other request.
     pub fn idempotency_key(&self) -> Result<[u8; 32], Error> {
-        self.request.idempotency_key(&self.caller.principal, self.operation, &self.view)
+        // Without an id from the client, each command needs a random key of its own.
+        if let Some(key) =
+            self.known_idempotency_key.get().filter(|_| self.request.invocation.is_some())
+        {
+            return Ok(*key);
+        }
+        let key = self.request.idempotency_key(&self.caller.principal, self.operation, &self.view);
+        key.inspect(|key| _ = self.known_idempotency_key.set(*key))
     }
 
     /// Returns the key that target number `at` of the operation's `Plan` resolved to.

@@ -149,14 +149,19 @@ where
                 call.record.iter().for_each(|record| record.report_to(event));
                 let output = output?;
                 request_steps::stop_if_dry_run(dry_run)?;
-                call.record_key_usage();
+                if O::READ_ONLY {
+                    call.record_key_usage();
+                }
                 output
             }
         };
         if O::ADDS_MATERIAL {
             propose::wait_for_archive(&call).await?;
         }
-        O::audit_response(&call, &output, event);
+        // A command that took effect has carried the record, with the response.
+        if event.commit != Commit::Recorded {
+            O::audit_response(&call, &output, event);
+        }
         request_steps::complete_audit_event(&call, unsafe_use, event);
         if O::RULES.required_usage.is_some() {
             throttle::waive_further_turns();

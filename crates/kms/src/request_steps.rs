@@ -1,5 +1,6 @@
 //! The steps of a KMS request that are the same for all operations, in the order in which they run.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorise::Authoriser;
@@ -49,6 +50,7 @@ pub(crate) fn begin_call<'a>(
         resources,
         recipient: None,
         record: None,
+        known_idempotency_key: OnceLock::new(),
     };
     Ok((call, !is_first || class.is_some()))
 }
