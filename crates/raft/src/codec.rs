@@ -12,10 +12,13 @@ use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_types::ClusterId;
 
+use crate::own_commands::OwnCommands;
+
 #[derive(Clone)]
 pub(crate) struct Codec {
     keyring: Arc<Keyring>,
     cluster_id: ClusterId,
+    pub(crate) own_commands: Arc<OwnCommands>,
 }
 
 /// An encryption or decryption failure. It never includes the cryptographic library's error.
@@ -42,7 +45,7 @@ impl From<CodecError> for io::Error {
 
 impl Codec {
     pub(crate) fn new(keyring: Arc<Keyring>, cluster_id: ClusterId) -> Self {
-        Self { keyring, cluster_id }
+        Self { keyring, cluster_id, own_commands: Arc::default() }
     }
 
     pub(crate) fn cluster_id(&self) -> ClusterId {

@@ -44,6 +44,7 @@ mod node;
 mod node_core;
 mod node_metadata;
 mod options;
+mod own_commands;
 pub mod peer;
 mod peer_cache;
 #[cfg(test)]

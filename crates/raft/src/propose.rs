@@ -147,7 +147,9 @@ impl Core {
         let can_leap = self.clock.test_offset_ms() == 0;
         (command.time_ms, command.set_back_ms) = (time.0, clock.set_back_ms);
         command.leap_ms = if can_leap { self.time.leap_ms(time, self.clock.boottime()) } else { 0 };
-        self.proposals.write(self.encrypt(&command)?, self.clock.monotonic() + limit).await
+        let proposal = self.encrypt(&command)?;
+        let _kept = self.codec.own_commands.keep(proposal.clone(), command);
+        self.proposals.write(proposal, self.clock.monotonic() + limit).await
     }
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.

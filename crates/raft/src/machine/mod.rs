@@ -19,6 +19,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use keystead_state::{Applied, Command, StateDigest, View};
 use openraft::EntryPayload;
@@ -266,8 +267,13 @@ fn apply_command(
     let unknown = |why: String| {
         io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {why}"))
     };
-    let plain = codec.decrypt_command(&proposal.id, &proposal.sealed)?;
-    let command = Command::decode(&plain[..]).map_err(|error| unknown(error.to_string()))?;
+    let command = match codec.own_commands.take(proposal) {
+        Some(command) => command,
+        None => {
+            let plain = codec.decrypt_command(&proposal.id, &proposal.sealed)?;
+            Command::decode(Bytes::from(plain)).map_err(|error| unknown(error.to_string()))?
+        }
+    };
     keystead_state::apply(view, index, &command).map_err(|error| unknown(error.to_string()))
 }
 
