@@ -8,7 +8,7 @@
 //! A round is one confirmation, shared by all requests that were waiting when it began.
 //!
 //! Openraft's own confirmation is an empty append, which a follower answers only once its log is on
-//! disk. A round instead asks each voter whether it has seen a higher vote, which needs no disk.
+//! disk. A round instead asks the voters whether they have seen a higher vote, which needs no disk.
 //! A leader that was replaced before the round began fails this check: every majority includes a
 //! voter that elected the successor. So a confirmed leader's commit index covers all that was
 //! acknowledged before the round, provided that an entry of the leader's own term is committed.
@@ -16,7 +16,7 @@
 //! A follower sends its own vote when it asks for the read index. If it and the leader are a
 //! majority, as two of three voters are, the leader has its confirmation and needs no round.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -26,7 +26,7 @@ use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::leadership::Leadership;
 use crate::node_core::Core;
@@ -39,6 +39,10 @@ type ServerMetricsWatch = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConf
 
 /// A round also collects the voters' clocks. If the last one is older than this, none is skipped.
 const MAX_ROUND_AGE: Duration = Duration::from_secs(1);
+/// A round asks the voters that answered the last one. It asks the others after this delay.
+const SPARE_VOTER_DELAY: Duration = Duration::from_millis(10);
+/// So often a round asks all voters at once, for their clocks and to find the quickest.
+const FULL_ROUND_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Core {
     /// Returns the vote with which this node may confirm a leader.
@@ -148,11 +152,13 @@ impl Round for ViewRound {
 pub(crate) struct ReadIndexRound {
     core: Arc<Core>,
     server_metrics: ServerMetricsWatch,
+    /// When all voters were last asked, and the majority of the last round if that succeeded.
+    last_majority: Mutex<Option<(Instant, Vec<u64>)>>,
 }
 
 impl ReadIndexRound {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self { server_metrics: core.raft.server_metrics(), core }
+        Self { server_metrics: core.raft.server_metrics(), core, last_majority: Mutex::default() }
     }
 }
 
@@ -162,8 +168,14 @@ impl Round for ReadIndexRound {
 
     async fn confirm(&self, attempt: Instant, _latest: Instant) -> Result<u64, Unavailable> {
         let leadership = self.core.leadership().await?;
-        let followed = majority_follows(&self.core, &leadership, attempt).await;
-        if followed { Ok(leadership.commit_index) } else { Err(Unavailable::NoLeader) }
+        let now = self.core.clock.monotonic();
+        let last_majority = || self.last_majority.lock().unwrap_or_else(PoisonError::into_inner);
+        let (all_asked_at, first) =
+            last_majority().take().filter(|(at, _)| now < *at + FULL_ROUND_INTERVAL).unzip();
+        let majority = following_majority(&self.core, &leadership, first.as_deref(), attempt).await;
+        *last_majority() =
+            Some((all_asked_at.unwrap_or(now), majority.ok_or(Unavailable::NoLeader)?));
+        Ok(leadership.commit_index)
     }
 
     async fn leader_changed(&mut self) -> Option<bool> {
@@ -171,23 +183,33 @@ impl Round for ReadIndexRound {
     }
 }
 
-/// Returns whether a majority of the voters still follows this leader. Also records the clock time
-/// in each answer.
-async fn majority_follows(core: &Core, leadership: &Leadership, attempt: Instant) -> bool {
+/// Returns a majority of the voters that still follows this leader. It asks those in `first` at once,
+/// or else all. Also records the clock time in each answer.
+async fn following_majority(
+    core: &Core,
+    leadership: &Leadership,
+    first: Option<&[u64]>,
+    attempt: Instant,
+) -> Option<Vec<u64>> {
     let (vote, membership) = (leadership.vote, &leadership.membership);
     let began = core.clock.monotonic();
-    let (limit, asked) = (attempt.saturating_duration_since(began), core.clock.boottime());
     let mut followers = vec![core.node_id.0];
     let others = membership.voter_ids().filter(|id| *id != core.node_id.0);
     let mut answers: FuturesUnordered<_> = others
         .filter_map(|id| {
             let member = membership.membership().get_node(&id)?;
-            let peer = core.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
-            Some(async move { (id, peer.confirm_leadership(vote, limit).await) })
+            Some(async move {
+                if first.is_some_and(|first| !first.contains(&id)) {
+                    sleep(SPARE_VOTER_DELAY).await;
+                }
+                let peer = core.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
+                let limit = attempt.saturating_duration_since(core.clock.monotonic());
+                (id, core.clock.boottime(), peer.confirm_leadership(vote, limit).await)
+            })
         })
         .collect();
     while !leadership.is_majority(&followers) {
-        let Some((id, answer)) = answers.next().await else { return false };
+        let (id, asked, answer) = answers.next().await?;
         let Ok(answer) = answer else { continue };
         core.time.record_voter_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
         if answer.follows_leader {
@@ -197,7 +219,7 @@ async fn majority_follows(core: &Core, leadership: &Leadership, attempt: Instant
     let took = core.clock.monotonic().saturating_duration_since(began);
     metrics::histogram!("keystead_raft_confirm_duration_seconds").record(took);
     metrics::histogram!("keystead_raft_confirm_seconds").record(took);
-    true
+    Some(followers)
 }
 
 async fn leader_changed(server_metrics: &mut ServerMetricsWatch) -> Option<bool> {

@@ -143,6 +143,8 @@ impl<C: Round> RoundRunner<C> {
     async fn run_rounds(&mut self) {
         let mut joined: Vec<Waiter<C::Output>> = Vec::new();
         loop {
+            // Let the requests that are ready join: a round costs more than a request.
+            tokio::task::yield_now().await;
             // All these waiters arrived before the next round starts.
             joined.extend(self.queue.take_waiters());
             let (now, began) = (self.clock.monotonic(), self.clock.boottime());
