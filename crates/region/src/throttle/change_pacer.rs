@@ -4,6 +4,9 @@
 //! of that outside the request, where the fair scheduler has no say. So while a node is busy with
 //! cryptographic requests, it starts changes in small groups, with pauses between them. A group costs
 //! much less than its changes would one by one.
+//!
+//! The pauses are as long as the node takes for a number of cryptographic requests. So changes get the
+//! same share of fast and of slow processors.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,8 +22,13 @@ const BUSY_REQUESTS: usize = 4;
 /// It then counts as busy for this long.
 const BUSY_MS: u64 = 200;
 /// The changes in a group, for each processor.
-const GROUP_CHANGES: usize = 2;
-const GROUP_INTERVAL: Duration = Duration::from_millis(50);
+const GROUP_CHANGES: usize = 4;
+/// This gives changes less than half of the processors.
+const KEY_USES_PER_CHANGE: usize = 5;
+/// The rate of cryptographic requests is measured over at least this time.
+const SAMPLE_TIME: Duration = Duration::from_millis(20);
+/// Beside slow requests, such as RSA signatures, groups still start this often.
+const MAX_GROUP_INTERVAL: Duration = Duration::from_millis(50);
 /// A change that has waited this long goes ahead.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
@@ -32,8 +40,19 @@ pub struct ChangePacer {
     /// In milliseconds since `started`.
     busy_until: AtomicU64,
     turns: Arc<FairSemaphore<AccountId>>,
-    /// When the latest group starts, and how many changes it has.
-    group: Mutex<(Instant, usize)>,
+    /// The cryptographic requests that have succeeded since `Group::sampled_at`.
+    sampled_uses: AtomicUsize,
+    group: Mutex<Group>,
+}
+
+/// The latest group of changes.
+#[derive(Debug)]
+struct Group {
+    start: Instant,
+    changes: usize,
+    /// The time from its start to that of the next.
+    interval: Duration,
+    sampled_at: Instant,
 }
 
 /// Counts a cryptographic request as in progress until it is dropped.
@@ -47,7 +66,13 @@ impl ChangePacer {
             key_uses: AtomicUsize::new(0),
             busy_until: AtomicU64::new(0),
             turns: FairSemaphore::new(GROUP_CHANGES * processors, usize::MAX),
-            group: Mutex::new((Instant::now(), 0)),
+            sampled_uses: AtomicUsize::new(0),
+            group: Mutex::new(Group {
+                start: Instant::now(),
+                changes: 0,
+                interval: MAX_GROUP_INTERVAL,
+                sampled_at: Instant::now(),
+            }),
         }
     }
 
@@ -77,13 +102,20 @@ impl ChangePacer {
 
     /// Returns when the group starts.
     fn join_group(&self) -> Instant {
-        let (start, changes) = &mut *self.group.lock().unwrap_or_else(PoisonError::into_inner);
-        let (now, end) = (Instant::now(), *start + GROUP_INTERVAL);
-        if now >= end || *changes >= GROUP_CHANGES * self.processors {
-            (*start, *changes) = (now.max(end), 0);
+        let mut group = self.group.lock().unwrap_or_else(PoisonError::into_inner);
+        let (now, size) = (Instant::now(), GROUP_CHANGES * self.processors);
+        if now >= group.sampled_at + SAMPLE_TIME {
+            let uses = self.sampled_uses.swap(0, Ordering::Relaxed).max(1);
+            let interval =
+                (now - group.sampled_at).mul_f64((size * KEY_USES_PER_CHANGE) as f64 / uses as f64);
+            (group.interval, group.sampled_at) = (interval.min(MAX_GROUP_INTERVAL), now);
         }
-        *changes += 1;
-        *start
+        let end = group.start + group.interval;
+        if now >= end || group.changes >= size {
+            (group.start, group.changes) = (now.max(end), 0);
+        }
+        group.changes += 1;
+        group.start
     }
 
     fn now(&self) -> u64 {
@@ -94,6 +126,7 @@ impl ChangePacer {
 impl KeyUseInProgress<'_> {
     /// Only a request that succeeds makes the node busy, so strangers alone delay no change.
     pub fn succeeded(self) {
+        self.0.sampled_uses.fetch_add(1, Ordering::Relaxed);
         if self.0.key_uses.load(Ordering::Relaxed) >= BUSY_REQUESTS * self.0.processors {
             self.0.busy_until.store(self.0.now() + BUSY_MS, Ordering::Relaxed);
         }
@@ -109,6 +142,28 @@ impl Drop for KeyUseInProgress<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_keep_their_share_on_a_faster_node() {
+        for uses_per_ms in [BUSY_REQUESTS, 4 * BUSY_REQUESTS] {
+            let (pacer, mut changes) = (ChangePacer::new(1), 0);
+            let using_keys = async {
+                for _ in 0..2000 {
+                    let uses = Vec::from_iter((0..uses_per_ms).map(|_| pacer.begin_key_use()));
+                    uses.into_iter().for_each(KeyUseInProgress::succeeded);
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+            };
+            let changing = async {
+                while pacer.wait_for_turn(AccountId::AWS).await.is_some() {
+                    changes += 1;
+                }
+            };
+            tokio::join!(biased; using_keys, changing);
+            let percent = 100 * changes * KEY_USES_PER_CHANGE / (2000 * uses_per_ms);
+            assert!((90..=110).contains(&percent), "{percent} % at {uses_per_ms}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn changes_wait_only_while_the_node_is_busy_and_not_for_ever() {
@@ -128,8 +183,8 @@ mod tests {
 
         begin_key_uses(BUSY_REQUESTS).into_iter().for_each(KeyUseInProgress::succeeded);
         assert_eq!(time_of_changes(GROUP_CHANGES).await, Duration::ZERO);
-        assert_eq!(time_of_changes(GROUP_CHANGES).await, GROUP_INTERVAL);
+        assert_eq!(time_of_changes(GROUP_CHANGES).await, MAX_GROUP_INTERVAL);
         // These changes do not end. After one long wait the node is no longer busy.
-        assert_eq!(time_of_changes(100).await, GROUP_INTERVAL + MAX_WAIT);
+        assert_eq!(time_of_changes(100).await, MAX_GROUP_INTERVAL + MAX_WAIT);
     }
 }
