@@ -9,7 +9,9 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-pub const BUFFER_BYTES: usize = 256 * 1024;
+/// Larger reads, such as most of a frame, go past the buffer.
+const BUFFER_BYTES: usize = 16 * 1024;
+const SMALL_INPUT_BYTES: u64 = 64 * 1024;
 
 /// Returns the path, unless it is absent or `-`. Both stand for standard input or output.
 pub fn named(path: Option<&Path>) -> Option<&Path> {
@@ -38,7 +40,7 @@ pub fn open(path: Option<&Path>) -> Result<impl Read + Send + use<>> {
     let bar = bar
         .with_style(ProgressStyle::with_template(template)?)
         .with_finish(ProgressFinish::AndClear);
-    Ok(BufReader::with_capacity(BUFFER_BYTES, Progress { file, bar }))
+    Ok(BufReader::with_capacity(BUFFER_BYTES, Progress { file, bar, bytes: 0 }))
 }
 
 /// Fails if the input is the same file as `output`, or as standard output without one.
@@ -57,14 +59,16 @@ pub fn ensure_is_not_output(input: Option<&Path>, output: Option<&Path>) -> Resu
 struct Progress {
     file: File,
     bar: ProgressBar,
+    bytes: u64,
 }
 
 impl Read for Progress {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let len = self.file.read(buffer)?;
+        self.bytes += len as u64;
         // A small input shows no bar, so that none stands between the lines on a terminal.
-        if self.bar.position() > 0 || len >= BUFFER_BYTES / 4 {
-            self.bar.inc(len as u64);
+        if self.bytes >= SMALL_INPUT_BYTES {
+            self.bar.set_position(self.bytes);
         }
         Ok(len)
     }

@@ -11,6 +11,7 @@ use keystead_crypto::gcm::TAG_LEN;
 use crate::error::Error;
 use crate::frame::{self, FINAL_MARKER, FrameKind, IV_LEN};
 use crate::header::{self, EncryptedDataKey, EncryptionContext, Header, PUBLIC_KEY_NAME};
+use crate::output::Output;
 
 /// A frame is verified as a whole, so it must fit into memory.
 const MAX_FRAME_MIB: u64 = 64;
@@ -44,21 +45,27 @@ impl<R: Read> Decryptor<R> {
 
     /// Writes each frame after it has verified that frame, and the last one only after it has
     /// verified the whole message.
-    pub fn decrypt(mut self, data_key: &[u8; 32], mut output: impl Write) -> Result<(), Error> {
+    pub fn decrypt(
+        mut self,
+        data_key: &[u8; 32],
+        mut output: impl Write + Send,
+    ) -> Result<(), Error> {
         let key = self.verify_header(data_key)?;
-        let mut buffer = Vec::new();
+        Output::run(|bytes| output.write_all(bytes), |output| self.decrypt_frames(&key, output))?;
+        output.flush().map_err(Error::Write)
+    }
+
+    fn decrypt_frames(&mut self, key: &MessageKey, output: &mut Output) -> Result<(), Error> {
         for number in 1..=u32::MAX {
             let (kind, len) = self.read_frame_header(number)?;
-            buffer.resize(len + TAG_LEN, 0);
-            self.input.fill(&mut buffer)?;
+            let buffer = output.room(len + TAG_LEN)?;
+            self.input.fill(buffer)?;
             let aad = frame::aad(&self.header.message_id, kind, number, len);
-            let text =
-                key.open(frame::iv(number), &aad, &mut buffer).map_err(|_| changed(number))?;
+            key.open(frame::iv(number), &aad, buffer).map_err(|_| changed(number))?;
             if kind != FrameKind::Regular {
-                self.verify_end()?;
-                return output.write_all(text).and_then(|()| output.flush()).map_err(Error::Write);
+                return self.verify_end().map(|()| output.release(len));
             }
-            output.write_all(text).map_err(Error::Write)?;
+            output.release(len);
         }
         Err(Error::damaged("it has too many frames"))
     }

@@ -8,10 +8,13 @@ use keystead_crypto::esdk::{MessageKey, MessageSigner, SignedBytes};
 use keystead_crypto::random;
 
 use crate::error::Error;
-use crate::frame::{self, FINAL_MARKER, FrameKind};
+use crate::frame::{self, FINAL_MARKER, FrameKind, IV_LEN};
 use crate::header::{self, EncryptedDataKey, EncryptionContext, Header, PUBLIC_KEY_NAME};
+use crate::output::Output;
 
 const FRAME_LEN: u32 = 64 * 1024;
+const REGULAR_HEADER_LEN: usize = 4 + IV_LEN;
+const FINAL_HEADER_LEN: usize = FINAL_MARKER.len() + REGULAR_HEADER_LEN + 4;
 const RESERVED_PREFIX: &str = "aws-crypto-";
 
 /// A message that still needs its data key.
@@ -40,42 +43,31 @@ impl Encryptor {
         &self.context
     }
 
-    /// Encrypts `input` to its end. `output` gets small writes, and should have a buffer.
+    /// Encrypts `input` to its end.
     pub fn encrypt(
         self,
         data_key: &[u8; 32],
         data_keys: Vec<EncryptedDataKey>,
         mut input: impl Read,
-        mut output: impl Write,
+        mut output: impl Write + Send,
     ) -> Result<(), Error> {
         let Self { context, signer } = self;
         let (is_signed, message_id) = (signer.is_some(), random::bytes()?);
         let (key, commitment) =
             MessageKey::derive(data_key, header::suite_id(is_signed), &message_id)?;
         let mut signed = is_signed.then(SignedBytes::default);
-        let mut write = |bytes: &[u8]| {
+        let write = |bytes: &[u8]| {
             signed.iter_mut().for_each(|signed| signed.update(bytes));
-            output.write_all(bytes).map_err(Error::Write)
+            output.write_all(bytes)
         };
         let header =
             Header { is_signed, message_id, context, data_keys, frame_len: FRAME_LEN, commitment };
         let header = header.encode()?;
-        write(&header)?;
-        write(&key.seal(frame::iv(0), &header, &mut [])?)?;
-
-        let mut buffer = vec![0; FRAME_LEN as usize];
-        for number in 1..=u32::MAX {
-            let len = fill(&mut input, &mut buffer)?;
-            let kind = if len < buffer.len() { FrameKind::Final } else { FrameKind::Regular };
-            let (text, iv) = (&mut buffer[..len], frame::iv(number));
-            let tag = key.seal(iv, &frame::aad(&message_id, kind, number, len), text)?;
-            write(&frame_header(kind, number, len)?)?;
-            write(text)?;
-            write(&tag)?;
-            if kind == FrameKind::Final {
-                break;
-            }
-        }
+        Output::run(write, |output| {
+            output.push(&header)?;
+            output.push(&key.seal(frame::iv(0), &header, &mut [])?)?;
+            encrypt_frames(&key, &message_id, &mut input, output)
+        })?;
 
         let mut footer = Vec::new();
         if let Some((signer, signed)) = signer.zip(signed) {
@@ -83,6 +75,36 @@ impl Encryptor {
         }
         output.write_all(&footer).and_then(|()| output.flush()).map_err(Error::Write)
     }
+}
+
+fn encrypt_frames(
+    key: &MessageKey,
+    message_id: &[u8; 32],
+    input: &mut impl Read,
+    output: &mut Output,
+) -> Result<(), Error> {
+    for number in 1..=u32::MAX {
+        let room = output.room(FINAL_HEADER_LEN + FRAME_LEN as usize)?;
+        let text = &mut room[REGULAR_HEADER_LEN..][..FRAME_LEN as usize];
+        let len = fill(input, text)?;
+        let kind = if len < text.len() { FrameKind::Final } else { FrameKind::Regular };
+        let tag = key.seal(
+            frame::iv(number),
+            &frame::aad(message_id, kind, number, len),
+            &mut text[..len],
+        )?;
+        let header = frame_header(kind, number, len)?;
+        if kind == FrameKind::Final {
+            room.copy_within(REGULAR_HEADER_LEN..REGULAR_HEADER_LEN + len, FINAL_HEADER_LEN);
+        }
+        room[..header.len()].copy_from_slice(&header);
+        output.release(header.len() + len);
+        output.push(&tag)?;
+        if kind == FrameKind::Final {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn frame_header(kind: FrameKind, number: u32, len: usize) -> Result<Vec<u8>, Error> {

@@ -10,6 +10,7 @@ mod encrypt;
 mod error;
 mod frame;
 mod header;
+mod output;
 
 pub use decrypt::Decryptor;
 pub use encrypt::Encryptor;

@@ -4,7 +4,7 @@
 mod data_keys;
 
 use std::fs::File;
-use std::io::{BufWriter, IsTerminal, stdout};
+use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -14,13 +14,15 @@ use keystead_esdk::{Decryptor, EncryptionContext, Encryptor};
 use tokio::task::spawn_blocking;
 
 use crate::arguments::parse_pair;
-use crate::input_file::{self, BUFFER_BYTES, named};
+use crate::input_file::{self, named};
 use crate::output::escape_controls;
 use crate::output_file::OutputFile;
 use crate::secret::eprint_line;
 use crate::signals;
 
 const EXTENSION: &str = "encrypted";
+/// With a larger pipe, its writer and its reader wait less for each other.
+const PIPE_BYTES: usize = 1 << 20;
 
 /// Arguments of `keystead encrypt`.
 #[derive(Args)]
@@ -133,13 +135,15 @@ fn output_path(
 async fn write(
     path: Option<&Path>,
     force: bool,
-    work: impl AsyncFnOnce(BufWriter<File>) -> Result<()>,
+    work: impl AsyncFnOnce(File) -> Result<()>,
 ) -> Result<()> {
     keystead_crypto::memory::forbid_core_dumps();
     // Opening a pipe waits for its reader. Until then, a signal must end the process.
     let output = OutputFile::create(path, force)?;
     let interrupted = signals::listen()?;
-    let writer = BufWriter::with_capacity(BUFFER_BYTES, output.writer()?);
+    let writer = output.writer()?;
+    // This fails for what is not a pipe, and beyond the limit of the user.
+    let _ = rustix::pipe::fcntl_setpipe_size(&writer, PIPE_BYTES);
     let done = tokio::select! {
         done = work(writer) => done,
         () = interrupted => bail!("interrupted"),

@@ -13,7 +13,7 @@ use keystead_crypto::prehash::Prehash;
 use keystead_types::{MessageType, SigningAlgorithm};
 use serde_json::{Value, json};
 
-use crate::input_file::{self, BUFFER_BYTES, named};
+use crate::input_file::{self, named};
 use crate::output;
 use crate::output_file::OutputFile;
 use crate::secret::eprint_line;
@@ -173,7 +173,7 @@ impl Message {
 }
 
 fn hash(mut prehash: Prehash, mut input: impl Read) -> Result<(MessageType, Vec<u8>)> {
-    let mut buffer = vec![0; BUFFER_BYTES];
+    let mut buffer = vec![0; 256 * 1024];
     loop {
         match input.read(&mut buffer).context("read the input")? {
             0 => return Ok(prehash.finish()?),
