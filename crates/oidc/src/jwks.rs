@@ -1,16 +1,26 @@
 //! The keys of an issuer: a JSON Web Key Set (RFC 7517).
 
+use std::sync::OnceLock;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use keystead_crypto::digest::sha256;
+use keystead_crypto::fips;
 use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
+use quick_cache::sync::Cache;
 
 use super::json::{Json, ObjectMembers};
 
 const MAX_KEYS: usize = 100;
+const MAX_KNOWN_SIGNATURES: usize = 4096;
 
 /// An issuer's keys for verifying signatures.
 #[derive(Debug, Default)]
-pub struct KeySet(Vec<Entry>);
+pub struct KeySet {
+    keys: Vec<Entry>,
+    /// The hashes of texts and of their valid signatures. A new set of keys starts without any.
+    known_signatures: OnceLock<Cache<[[u8; 32]; 2], ()>>,
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -33,16 +43,37 @@ impl KeySet {
             Json::Object(key) => parse_entry(key),
             _ => None,
         };
-        Some(Self(keys.iter().filter_map(entry).collect()))
+        Some(Self { keys: keys.iter().filter_map(entry).collect(), ..Self::default() })
+    }
+
+    /// Calls `verify` unless it has accepted this signature before, because gRPC clients send their token
+    /// with each call. The FIPS build always calls it: each request needs the module's indicator.
+    pub(super) fn verify_once(
+        &self,
+        text: &[u8],
+        signature: &[u8],
+        verify: impl FnOnce() -> bool,
+    ) -> bool {
+        let hashes = [text, signature].map(sha256);
+        if self.known_signatures.get().is_some_and(|known| known.get(&hashes).is_some()) {
+            return true;
+        }
+        let is_valid = verify();
+        if is_valid && !fips::IS_BUILD {
+            self.known_signatures
+                .get_or_init(|| Cache::new(MAX_KNOWN_SIGNATURES))
+                .insert(hashes, ());
+        }
+        is_valid
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.keys.len()
     }
 
     /// Whether the set has a key with this id, for any algorithm.
     pub(super) fn has_key_id(&self, id: &str) -> bool {
-        self.0.iter().any(|entry| entry.id.as_deref() == Some(id))
+        self.keys.iter().any(|entry| entry.id.as_deref() == Some(id))
     }
 
     /// Returns the keys that fit `algorithm`. If the token names a key id, only keys with that id
@@ -57,7 +88,7 @@ impl KeySet {
                 && entry.algorithm.is_none_or(|own| own == algorithm)
                 && entry.key.supports(algorithm)
         };
-        self.0.iter().filter(may_be).map(|entry| &entry.key)
+        self.keys.iter().filter(may_be).map(|entry| &entry.key)
     }
 }
 

@@ -123,9 +123,11 @@ impl<'a> UnverifiedToken<'a> {
         let id = self.key_id.as_deref();
         let mut tried = keys.candidates(self.algorithm, id).take(MAX_KEYS_TRIED);
         let mut known = id.is_some_and(|id| keys.has_key_id(id));
-        let genuine = tried.any(|key| {
-            known = true;
-            key.is_valid_signature(self.algorithm, self.signing_input, &self.signature)
+        let genuine = keys.verify_once(self.signing_input, &self.signature, || {
+            tried.any(|key| {
+                known = true;
+                key.is_valid_signature(self.algorithm, self.signing_input, &self.signature)
+            })
         });
         if !genuine {
             return Err(if known { TokenError::InvalidSignature } else { TokenError::UnknownKey });
