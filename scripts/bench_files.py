@@ -63,15 +63,21 @@ def digest(command: Command) -> bytes:
     return hashed.digest() if process.returncode == 0 else b""
 
 
-def commands(program: str, arn: str, signs: bool) -> dict[str, tuple[Command, Command]]:
+def keystead_commands(program: str, arn: str, signs: bool) -> tuple[Command, Command]:
+    return (
+        [program, "encrypt", "--key", arn, *["--sign"] * signs, "plain", "--out", "-"],
+        [program, "decrypt", "aws-encryption-cli", "--out", "-"],
+    )
+
+
+def commands(
+    program: str, released: str | None, arn: str, signs: bool
+) -> dict[str, tuple[Command, Command]]:
     """How each program encrypts and decrypts. It writes the file that has its name."""
     key = ["--wrapping-keys", f"key={arn}"]
     suite = ["--algorithm", SUITE + "_ECDSA_P384" * signs, "--frame-length", "65536"]
     pairs = {
-        "Keystead": (
-            [program, "encrypt", "--key", arn, *["--sign"] * signs, "plain", "--out", "-"],
-            [program, "decrypt", "aws-encryption-cli", "--out", "-"],
-        ),
+        "Keystead": keystead_commands(program, arn, signs),
         "aws-encryption-cli": (
             [*AWS, "--encrypt", *key, *suite, "--input", "plain"],
             [*AWS, "--decrypt", *key, "--input", "Keystead"],
@@ -80,6 +86,8 @@ def commands(program: str, arn: str, signs: bool) -> dict[str, tuple[Command, Co
     if not signs:
         identity = ["age", "--identity", "identity"]
         pairs["age"] = [*identity, "--encrypt", "plain"], [*identity, "--decrypt", "age"]
+    if released:
+        pairs["the release"] = keystead_commands(released, arn, signs)
     return pairs
 
 
@@ -103,7 +111,7 @@ def compare(contenders: dict[str, Command], rounds: int) -> tuple[dict[str, floa
     return medians, max(run[1] for run in runs["Keystead"])
 
 
-def run(program: str, megabytes: int, rounds: int) -> list[str]:
+def run(program: str, released: str | None, megabytes: int, rounds: int) -> list[str]:
     """Prints the figures, and returns the aims that were missed."""
     with Path("plain").open("wb") as file:
         file.writelines(os.urandom(MEGABYTE) for _ in range(megabytes))
@@ -111,15 +119,15 @@ def run(program: str, megabytes: int, rounds: int) -> list[str]:
     created = subprocess.check_output([program, "key", "create", "--output", "json"])
     missed, memory = [], 0.0
     for signs in (False, True):
-        pairs = commands(program, json.loads(created)["Arn"], signs)
+        pairs = commands(program, released, json.loads(created)["Arn"], signs)
         check_round_trips(pairs)
         os.sync()
         for direction in (0, 1):
             seconds, peak = compare({name: pairs[name][direction] for name in pairs}, rounds)
             own, memory = seconds.pop("Keystead"), max(memory, peak)
-            ratios = ", ".join(f"{seconds[name] / own:.1f} times {name}" for name in seconds)
+            ratios = ", ".join(f"{seconds[name] / own:.2f} times {name}" for name in seconds)
             print(f"{megabytes / own:,.0f} MB/s: {ratios}")
-            missed += [name for name in seconds if not signs and seconds[name] / own < AIMS[name]]
+            missed += [name for name in AIMS if not signs and seconds[name] / own < AIMS[name]]
     print(f"{memory:.0f} MB")
     return missed + ["memory"] * (memory >= MAX_MEMORY_MB)
 
@@ -127,12 +135,13 @@ def run(program: str, megabytes: int, rounds: int) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
+    parser.add_argument("--released", type=os.path.abspath, help="a release to measure, too")
     parser.add_argument("--megabytes", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, node(arguments.program):
         os.chdir(folder)
-        missed = run(arguments.program, arguments.megabytes, arguments.rounds)
+        missed = run(arguments.program, arguments.released, arguments.megabytes, arguments.rounds)
     if missed:
         sys.exit(f"missed aims: {', '.join(missed)}")
 

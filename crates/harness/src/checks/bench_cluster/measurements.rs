@@ -84,11 +84,14 @@ impl Measurements {
 
     fn latency(&self, side: System) -> Option<String> {
         let [alone, busy] = [false, true].map(|busy| Work::EncryptP99 { busy });
+        // Beside Encrypt, the writers call all three nodes.
+        let writers_alone = Work::Changes(WriteRoute::All);
         Some(format!(
-            "{:.1} ms, {:.1} times that without, at {:.0} changes/s",
+            "{:.1} ms, {:.2} times that without, at {:.0} changes/s, {:.2} of their rate alone",
             self.median(side, busy)?,
             self.ratio((side, busy), (side, alone))?,
             self.median(side, Work::ChangesBesideEncrypt)?,
+            self.ratio((side, Work::ChangesBesideEncrypt), (side, writers_alone))?,
         ))
     }
 
@@ -150,6 +153,17 @@ mod tests {
     fn reported_ratio_is_the_median_of_per_round_ratios() {
         let measured = measurements(&[100.0, 95.0, 20.0], &[50.0, 190.0, 25.0]);
         assert_eq!(measured.summary(), "95/s, 0.80 times etcd");
+    }
+
+    #[test]
+    fn writers_beside_encrypt_are_compared_with_writers_on_all_nodes() {
+        let mut measured = measurements(&[500.0], &[]);
+        measured.record(System::Keystead, Work::Changes(WriteRoute::All), 400.0);
+        measured.record(System::Keystead, Work::ChangesBesideEncrypt, 100.0);
+        measured.record(System::Keystead, Work::EncryptP99 { busy: false }, 4.0);
+        measured.record(System::Keystead, Work::EncryptP99 { busy: true }, 6.0);
+        let figure = "6.0 ms, 1.50 times that without, at 100 changes/s, 0.25 of their rate alone";
+        assert_eq!(measured.latency(System::Keystead).as_deref(), Some(figure));
     }
 
     #[test]
