@@ -35,3 +35,17 @@ jobs:
       - name: Run all slow tests
         if: ${{ !cancelled() && steps.releases.outcome == 'success' }}
         run: scripts/long slow
+
+  cost:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The job that ends first would save the cache, and this one builds nothing that tests use.
+    needs: test
+    if: ${{ !cancelled() }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - name: Hold the cost of requests to the budgets
+        run: scripts/bench cost

@@ -1,0 +1,1 @@
+"""Measures what one request costs a node: `scripts/bench cost` and `scripts/bench time`."""
