@@ -1,6 +1,8 @@
 //! Builds the query for the policy evaluator, with all policies and grants that apply. Real and
 //! simulated requests both use this code, so their results cannot differ.
 
+use std::borrow::Cow;
+
 use keystead_policy::{
     Caller, ExplanationEntry, Grant, ImplicitDenyReason, NamedDocument, Policies, Query,
     RulesVersion, Verdict,
@@ -9,7 +11,7 @@ use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View
 use keystead_types::{AccountId, Principal};
 
 use crate::conditions::{ConditionInputs, RequestSource};
-use crate::resource::{ResolvedTarget, Resource};
+use crate::resource::{ResolvedTarget, Resource, key_arn};
 use crate::sessions::SessionPolicy;
 
 use keystead_policy as policy;
@@ -89,10 +91,15 @@ impl<'a> Requester<'a> {
         };
         let context =
             uses_condition_keys(&policies).then(|| self.condition_context.context_for(resource));
+        let region = self.condition_context.region;
+        let arn_of_key = resource.key().map(|key| key_arn(region, key).text());
         let query = Query {
             caller: self.caller_for_owner(owner),
             action: resource.action,
-            resource: &resource.arn_for_policies(self.condition_context.region),
+            resource: &arn_of_key.as_ref().map_or_else(
+                || Cow::from(resource.arn_for_policies(region)),
+                |arn| arn.as_str().into(),
+            ),
             owner,
             context: &context.unwrap_or_default(),
             encryption_context: &encryption_context,

@@ -65,7 +65,7 @@ impl Resource<'_> {
     pub fn arn_for_policies(&self, region: &Region) -> String {
         match &self.resolved_target {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => {
-                key_arn(region, key).text().as_str().to_owned()
+                key_arn(region, key).to_string()
             }
             ResolvedTarget::PendingManagedKey(pending) => key_arn(region, &pending.key).to_string(),
             ResolvedTarget::IamEntity(named) => named.arn.clone(),

@@ -400,6 +400,8 @@ async fn serve_http<S>(
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
+        // To notice a client that leaves, hyper would read into a new buffer during each request.
+        .half_close(true)
         // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
         // The limit of 100 headers is hyper's default. Setting it would slow each request.
