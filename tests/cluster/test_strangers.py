@@ -1,6 +1,7 @@
 """Connections that prove nothing keep nobody out, on any port."""
 
 import contextlib
+import pathlib
 import socket
 import ssl
 
@@ -58,3 +59,20 @@ def test_a_crowd_is_named_in_the_log(pair, port):
             stack.enter_context(connect(node, port))
         eventually(lambda: node.output().count(WARNING) > before, PATIENCE_SECONDS, node.last_words)
         assert node.get("healthz") == 200
+
+
+def test_a_watch_over_http_1_ends_after_its_client(pair):
+    node = pair.nodes[0]
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with context.wrap_socket(connect(node, "clients")) as stream:
+        stream.sendall(
+            b"POST /grpc.health.v1.Health/Watch HTTP/1.1\r\nHost: x\r\n"
+            b"Content-Type: application/grpc\r\nContent-Length: 5\r\n\r\n" + bytes(5)
+        )
+        with stream.makefile("rb") as lines:
+            assert any(line.endswith(b"\x08\x01\r\n") for line in lines), "the node does not serve"
+        ends = f":{node.ports['clients']:04X} 0100007F:{stream.getsockname()[1]:04X} "
+        sockets = pathlib.Path("/proc/net/tcp")
+        assert ends in sockets.read_text()
+    eventually(lambda: ends not in sockets.read_text(), 30, lambda: "the node keeps its socket")

@@ -46,12 +46,14 @@ impl StandardServices {
     }
 
     /// Handles a call for which [`is_standard_service`] returns `true`.
-    pub(super) async fn serve(&self, request: http::Request<RequestBody>) -> Response<Body> {
+    pub(super) async fn serve(&self, mut request: http::Request<RequestBody>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
         let bytes = if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
             return error_to_status(&body_error(error), None).into_http();
         }
+        let version = request.version();
+        request.extensions_mut().insert(version);
         let routes = self.routes.get_or_init(|| self.build_routes()).clone();
         routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
     }

@@ -1,9 +1,12 @@
 //! Reports readiness through `grpc.health.v1`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, unfold};
+use http::Version;
+use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
@@ -13,6 +16,8 @@ use super::{grpc_batch, grpc_sts};
 use crate::readiness::Readiness;
 
 pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
+
+const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the health service. It reports the node's readiness for every service that is served.
 pub(super) fn service(readiness: Arc<Readiness>) -> HealthServer<impl Health> {
@@ -42,8 +47,21 @@ impl Health for ReadinessHealth {
         let (readiness, is_served) = (self.0.clone(), is_served(&request));
         let unknown = HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() };
         let answer = move |ready| if is_served { health_response(ready) } else { unknown };
-        Ok(Response::new(readiness.watch().map(move |ready| Ok(answer(ready))).boxed()))
+        let mut statuses = readiness.watch().boxed();
+        // Over HTTP/1, the listener notices only by a write that a client has left.
+        if request.extensions().get() != Some(&Version::HTTP_2) {
+            statuses = with_repetitions(statuses);
+        }
+        Ok(Response::new(statuses.map(move |ready| Ok(answer(ready))).boxed()))
     }
+}
+
+fn with_repetitions(changes: BoxStream<'static, bool>) -> BoxStream<'static, bool> {
+    let repeated = unfold((changes, false), |(mut changes, last)| async move {
+        let ready = timeout(REPEAT_INTERVAL, changes.next()).await.unwrap_or(Some(last))?;
+        Some((ready, (changes, ready)))
+    });
+    repeated.boxed()
 }
 
 /// Returns whether this process serves the named service. An empty name means the whole process.
