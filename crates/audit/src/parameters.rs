@@ -303,6 +303,16 @@ mod tests {
     }
 
     #[test]
+    fn a_time_keeps_all_its_digits() {
+        for step in 0..2000 {
+            let (time, mut line) =
+                (serde_json::json!({"startTime": 1.79e9 + f64::from(step) * 2.4e-7}), Vec::new());
+            crate::json::push_line(&mut line, &Parameters::from_message(&time));
+            assert_eq!(line, format!("{time}\n").as_bytes());
+        }
+    }
+
+    #[test]
     fn empty_parameters_are_null() {
         assert_eq!(serde_json::to_string(&Parameters::new()).unwrap(), "null");
         let some = Parameters::new().text("keyId", &Some("x\n\"y".into()));
