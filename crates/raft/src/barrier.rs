@@ -186,7 +186,7 @@ impl Round for ReadIndexRound {
 /// Returns a majority of the voters that still follows this leader. It asks those in `first` at once,
 /// or else all. Also records the clock time in each answer.
 async fn following_majority(
-    core: &Core,
+    core: &Arc<Core>,
     leadership: &Leadership,
     first: Option<&[u64]>,
     attempt: Instant,
@@ -198,23 +198,33 @@ async fn following_majority(
     let mut answers: FuturesUnordered<_> = others
         .filter_map(|id| {
             let member = membership.membership().get_node(&id)?;
+            let peer = core.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
+            let is_spare = first.is_some_and(|first| !first.contains(&id));
+            // A late answer must not keep a stopped node alive.
+            let (clock, core) = (Arc::clone(&core.clock), Arc::downgrade(core));
             Some(async move {
-                if first.is_some_and(|first| !first.contains(&id)) {
+                if is_spare {
                     sleep(SPARE_VOTER_DELAY).await;
                 }
-                let peer = core.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
-                let limit = attempt.saturating_duration_since(core.clock.monotonic());
-                (id, core.clock.boottime(), peer.confirm_leadership(vote, limit).await)
+                let (limit, asked) =
+                    (attempt.saturating_duration_since(clock.monotonic()), clock.boottime());
+                let answer = peer.confirm_leadership(vote, limit).await.ok()?;
+                core.upgrade()?.time.record_voter_clock(
+                    NodeId(id),
+                    answer.clock,
+                    asked,
+                    clock.boottime(),
+                );
+                answer.follows_leader.then_some(id)
             })
         })
         .collect();
     while !leadership.is_majority(&followers) {
-        let (id, asked, answer) = answers.next().await?;
-        let Ok(answer) = answer else { continue };
-        core.time.record_voter_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
-        if answer.follows_leader {
-            followers.push(id);
-        }
+        followers.extend(answers.next().await?);
+    }
+    if first.is_none() && !answers.is_empty() {
+        // The slower voters still report their clocks.
+        tokio::spawn(answers.count());
     }
     let took = core.clock.monotonic().saturating_duration_since(began);
     metrics::histogram!("keystead_raft_confirm_duration_seconds").record(took);
