@@ -1,6 +1,6 @@
 """bench_console.py PROGRAM: the console's list of keys with many keys, beside that with 100.
 
-Prints one line of figures for each row of docs/performance.md, and fails if an aim is missed.
+Prints one line of figures for each page, and fails if an aim is missed.
 """
 
 import argparse

@@ -13,10 +13,13 @@ build_optimised() {
   export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/release/keystead-harness}"
 }
 
-# record MEASUREMENT VALUE [BUILD]: puts what was measured of the program into docs/performance.md.
-# With PRINTS_FIGURES, it also prints it.
+# show MEASUREMENT VALUE: prints a figure.
+show() { say "$1: $2"; }
+
+# record MEASUREMENT VALUE: prints a figure, and puts it into docs/performance.md if that page is of this
+# very program.
 record() {
-  [ -z "${PRINTS_FIGURES:-}" ] || say "$1: $2"
-  # Cargo names the folder of a program after its profile.
-  "$ROOT/scripts/record-figure" --build "${3:-$(basename "$(dirname "$(binary)")")}" -- "$1" "$2"
+  show "$1" "$2"
+  "$ROOT/scripts/record-figure" --program "$(binary)" \
+    ${KEYSTEAD_RELEASED_BIN:+--released "$KEYSTEAD_RELEASED_BIN"} -- "$1" "$2"
 }

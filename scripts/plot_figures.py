@@ -9,14 +9,16 @@ DOCS = Path(__file__).resolve().parent.parent / "docs"
 BLUE, GREY, LIGHT_GREY, ORANGE = "#1f66b3", "#6b7280", "#c3c8d0", "#d9730d"
 WORK = ["Encrypt", "Decrypt", "data key", "P-256 Sign", "RSA-2048 Sign"]
 ROUTES = ["the leader", "a follower", "all three"]
+LOADS = [10, 30, 50, 70, 85]
 
 
 def numbers(measurement: str) -> list[float]:
-    """Returns the numbers in a row's figure, without those of the release."""
+    """Returns the numbers in the cells of a row."""
     page = (DOCS / "performance.md").read_text()
-    [figure] = re.findall(rf"^\| {re.escape(measurement)} \| ([^|]+) \|", page, re.MULTILINE)
-    own = figure.split("The release")[0]
-    return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", own)]
+    [cells] = re.findall(rf"^\| {re.escape(measurement)} \| (.+) \|$", page, re.MULTILINE)
+    if "not measured" in cells:
+        raise SystemExit(f"error: the row {measurement!r} is empty; run its benchmark first")
+    return [float(cell.replace(",", "")) for cell in cells.split("|")]
 
 
 def draw_bars(title: str, names: list[str], sides: dict[str, tuple[str, list[float]]]) -> None:
@@ -55,16 +57,16 @@ def draw_peers() -> None:
 
 def draw_latency() -> None:
     plt.figure(figsize=(7, 3.4))
-    # The last point is without a set rate, so its late calls do not count as late.
-    points = numbers("latency against load")[:-3]
-    for label, first, colour in [("p99", 2, ORANGE), ("p50", 1, BLUE)]:
-        plt.plot(points[::3], points[first::3], marker="o", label=label, color=colour)
+    # Not full load: it has no set rate, so its late calls do not count as late.
+    rates, p50, p99 = zip(*(numbers(f"{load} % of full load") for load in LOADS), strict=True)
+    for label, latencies, colour in [("p99", p99, ORANGE), ("p50", p50, BLUE)]:
+        plt.plot(rates, latencies, marker="o", label=label, color=colour)
     plt.title("Latency of Encrypt on one node", loc="left")
     plt.xlabel("calls per second")
     plt.ylabel("ms")
     plt.xlim(left=0)
     plt.yscale("log")
-    plt.yticks([1, 3, 10, 30, 100], ["1", "3", "10", "30", "100"])
+    plt.yticks([0.1, 0.3, 1, 3, 10, 30, 100], ["0.1", "0.3", "1", "3", "10", "30", "100"])
     plt.grid(alpha=0.3)
     plt.legend(frameon=False)
     save("latency.svg")

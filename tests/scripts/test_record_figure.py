@@ -1,6 +1,5 @@
-"""`scripts/record-figure` changes one row of a page, whatever the value is made of."""
+"""`scripts/record-figure` keeps only figures of one committed release build on its page."""
 
-import datetime
 import re
 import shutil
 import subprocess
@@ -9,103 +8,131 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PROGRAM = ROOT / "scripts/record-figure"
-PAGE = ROOT / "docs/performance.md"
+PAGE = "docs/performance.md"
 ROWS = """\
-# Figures
+**The build** is an old one.
 
-| measurement | latest figure | measured | how |
-|---|---|---|---|
-| lag | 9 ms | 2001-02-03, 0123456789ab, debug build | `measure x \\| y` |
-| lag of two | 8 ms | 2001-02-03, 0123456789ab, debug build | `measure` |
+| measurement | figure |
+|---|---|
+| lag | 9 ms |
+| lag of two | 8 ms |
 
-After it.
+| measurement | rate | p99 |
+|---|--:|--:|
+| load | 7 | 6 |
+
+| command | measures |
+|---|---|
+| other | stays |
 """
 # What the scripts record: `record 'MEASUREMENT' ...`.
-RECORDED = re.compile(r"\brecord '([^']+)'")
+RECORDED = re.compile(r"\brecord(?:_line)? '([^']+)'")
+
+
+class Clone:
+    def __init__(self, folder):
+        self.folder, self.page = folder, folder / PAGE
+        self.write(PAGE, ROWS)
+        self.write("Cargo.toml", "")
+        shutil.copy(ROOT / "scripts/record-figure", self.write("scripts/record-figure", ""))
+        git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.com"]
+        for words in "init -q", "add .", "commit -q --no-gpg-sign -m a", "rev-parse HEAD":
+            printed = subprocess.check_output([*git, *words.split()], cwd=folder, text=True)
+        self.commit = printed[:12]
+        self.build("release/keystead", self.commit)
+        self.build("old", "0123456789ab")
+
+    def write(self, name, text):
+        file = self.folder / name
+        file.parent.mkdir(exist_ok=True)
+        file.write_text(text)
+        return file
+
+    def build(self, name, commit):
+        self.write(name, f"#!/bin/sh\necho '{name} 1.0.0 (commit {commit})'\n").chmod(0o755)
+
+    def record(self, *arguments, program="release/keystead"):
+        command = ["scripts/record-figure", "--program", program, "--released", "old", *arguments]
+        return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+
+    def refuses(self, status, reason, *arguments, **options):
+        before = self.page.read_text()
+        done = self.record(*arguments, **options)
+        assert (done.returncode, self.page.read_text()) == (status, before)
+        assert reason in done.stderr
 
 
 @pytest.fixture
-def page(tmp_path: Path) -> Path:
-    file = tmp_path / "page.md"
-    file.write_text(ROWS)
-    return file
-
-
-def record(page: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [PROGRAM, "--page", page, *arguments], capture_output=True, text=True, check=False
-    )
-
-
-def test_one_row_changes_and_keeps_its_method(page: Path) -> None:
-    before = datetime.datetime.now(datetime.UTC).date()
-    done = record(page, "lag", "5 ms")
+def clone(tmp_path):
+    made = Clone(tmp_path)
+    done = made.record("--begin")
     assert done.returncode == 0, done.stderr
-    old, new = ROWS.splitlines(), page.read_text().splitlines()
-    [(was, now)] = [pair for pair in zip(old, new, strict=True) if pair[0] != pair[1]]
-    assert was.startswith("| lag |")
-    row = re.fullmatch(r"\| lag \| 5 ms \| (\S+), (.+), release build \| (.+) \|", now)
-    assert row, now
-    assert before <= datetime.date.fromisoformat(row[1]) <= before + datetime.timedelta(days=1)
-    assert re.fullmatch(r"[0-9a-f]{12}(\+changes)?|unknown commit", row[2])
-    assert row[3] == r"`measure x \| y`"
+    return made
 
 
-def test_the_build_is_named(page: Path) -> None:
-    assert record(page, "--build", "debug", "lag", "5 ms").returncode == 0
-    assert re.search(r"^\| lag \| 5 ms \| .*, debug build \|", page.read_text(), re.MULTILINE)
+def test_a_new_build_empties_all_figures(clone):
+    build, tables = clone.page.read_text().split("\n", 1)
+    assert clone.commit in build and "0123456789ab" in build
+    assert tables == re.sub(r"\b\d\b( ms)?", "not measured", ROWS.split("\n", 1)[1])
+
+
+def test_only_a_committed_release_build_begins_a_page(clone):
+    clone.build("debug/keystead", clone.commit)
+    clone.refuses(1, "needs that profile", "--begin", program="debug/keystead")
+    clone.write("Cargo.toml", "changed")
+    clone.refuses(1, "the sources differ", "--begin")
+    clone.build("release/keystead", "unknown")
+    clone.refuses(1, "names no commit", "--begin")
+
+
+@pytest.mark.parametrize("file, role", [("release/keystead", "program"), ("old", "release")])
+def test_a_figure_of_another_build_stays_out(clone, file, role):
+    clone.build(file, "ffffffffffff")
+    clone.refuses(0, f"the page is of another {role}", "lag", "5 ms")
 
 
 @pytest.mark.parametrize(
-    "value, cell",
+    "name, value, cells",
     [
-        ("a | b", r"a \| b"),
-        ("a\n| b |\nc", r"a \| b \| c"),
-        (r"a\| b", r"a\\\| b"),
-        ("ends with \\", r"ends with \\"),
-        ("<b> *x* `y`", r"\<b\> \*x\* \`y\`"),
-        ("-5 µs", "-5 µs"),
+        ("lag", "a\n| b |\nc", r"a \| b \| c"),
+        ("lag", r"a\| b", r"a\\\| b"),
+        ("lag", "ends with \\", r"ends with \\"),
+        ("lag", "<b> *x* `y`", r"\<b\> \*x\* \`y\`"),
+        ("lag", "-5 µs. The release: 6 µs", "-5 µs"),
+        ("load", "12345/s, p99 0.1234 ms", "12,345 | 0.1234"),
+        ("load", "1,200/s. The release: 900/s", "1,200 | 900"),
+        ("load", "4/s, 3 ms. The release: 2/s, 1 ms", "4 | 3"),
     ],
 )
-def test_a_value_stays_one_cell(page: Path, value: str, cell: str) -> None:
-    assert record(page, "--", "lag", value).returncode == 0
-    assert f"| lag | {cell} | " in page.read_text()
-    # The row is still found, and nothing is left of the value before.
-    assert record(page, "lag", "5 ms").returncode == 0
-    text = page.read_text()
-    assert "| lag | 5 ms | " in text
-    assert len(text.splitlines()) == len(ROWS.splitlines())
-    assert cell not in text
+def test_a_value_fills_one_row(clone, name, value, cells):
+    before = set(clone.page.read_text().splitlines())
+    for _ in range(2):
+        assert clone.record("--", name, value).returncode == 0
+        assert set(clone.page.read_text().splitlines()) - before == {f"| {name} | {cells} |"}
 
 
-@pytest.mark.parametrize("name", ["la", "Lag", "9 ms", "no such"])
-def test_a_row_that_is_not_there(page: Path, name: str) -> None:
-    done = record(page, name, "5 ms")
-    assert done.returncode == 1
-    assert f"no rows are named '{name}'" in done.stderr
-    assert page.read_text() == ROWS
+def test_too_few_numbers_fill_no_cell(clone):
+    clone.refuses(0, "needs 2 numbers", "load", "5/s")
 
 
-def test_two_rows_of_one_name(page: Path) -> None:
-    twice = ROWS + ROWS
-    page.write_text(twice)
-    done = record(page, "lag", "5 ms")
-    assert done.returncode == 1
-    assert "2 rows are named 'lag'" in done.stderr
-    assert page.read_text() == twice
+@pytest.mark.parametrize("name", ["la", "Lag", "other", "measurement"])
+def test_a_missing_row_fails_no_benchmark(clone, name):
+    clone.refuses(0, f"no row is named '{name}'", name, "5 ms")
 
 
-def test_each_measurement_of_the_scripts_has_its_row(tmp_path: Path) -> None:
+def test_two_rows_of_one_name(clone):
+    clone.page.write_text(clone.page.read_text() + ROWS)
+    clone.refuses(1, "2 rows are named 'lag'", "lag", "5 ms")
+
+
+def test_the_scripts_record_exactly_the_rows_of_the_page():
     scripts = [ROOT / "scripts/bench", *(ROOT / "scripts/long.d").iterdir()]
     names = [name for script in scripts for name in RECORDED.findall(script.read_text())]
-    assert names
-    copy = Path(shutil.copy(PAGE, tmp_path))
-    for name in names:
-        done = record(copy, name, "1")
-        assert done.returncode == 0, done.stderr
-    tables = [part for part in copy.read_text().split("\n\n") if part.startswith("| measurement")]
-    rows = [row for table in tables for row in table.splitlines()[2:]]
-    assert len(rows) >= len(set(names))
-    others = [row for row in rows if not re.match(r"\| [^|]+ \| 1 \| ", row)]
-    assert not others, "nothing measures these"
+    parts = (ROOT / PAGE).read_text().split("\n\n")
+    tables = [part for part in parts if part.startswith("| measurement")]
+    rows = [row.split("|")[1].strip() for table in tables for row in table.splitlines()[2:]]
+    assert sorted(rows) == sorted(set(names))
+
+
+def test_the_page_has_all_its_figures():
+    assert not re.findall(r".*\| not measured \|", (ROOT / PAGE).read_text())
