@@ -169,6 +169,9 @@ fn check_order(
     let written = calls
         .iter()
         .find(|call| is_log_write(call) && contains(&call.data, &row))
+        .or_else(|| {
+            calls.iter().find(|call| is_log_write(call) && contains_divided(&call.data, &row))
+        })
         .ok_or(OrderViolation::Other("its entry's write to the log is not in the trace"))?;
     let synced = calls.iter().any(|call| {
         is_log_sync(call)
@@ -186,6 +189,18 @@ fn is_log_write(call: &Syscall) -> bool {
 
 fn is_log_sync(call: &Syscall) -> bool {
     matches!(call.name.as_str(), "fsync" | "fdatasync") && call.file.ends_with(".log")
+}
+
+/// RocksDB divides a record at each 32 KiB of its log. The next fragment has a header of seven bytes,
+/// which ends with its type: 3 for a middle one, 4 for the last.
+fn contains_divided(data: &[u8], part: &[u8]) -> bool {
+    const HEADER: usize = 7;
+    let is_divided = |window: &[u8]| {
+        (1..part.len()).take_while(|at| window[..*at] == part[..*at]).any(|at| {
+            matches!(window[at + HEADER - 1], 3 | 4) && window[at + HEADER..] == part[at..]
+        })
+    };
+    data.windows(part.len() + HEADER).any(is_divided)
 }
 
 fn contains(data: &[u8], part: &[u8]) -> bool {
