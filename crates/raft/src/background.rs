@@ -1,5 +1,5 @@
-//! The background tasks of a node: barrier rounds, clock and disk checks, snapshots, rollback
-//! detection, and comparisons of states and of histories.
+//! The background tasks of a node: barrier rounds, clock and disk checks, rows, snapshots,
+//! rollback detection, and comparisons of states and of histories.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,8 @@ const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// after wrong clocks are corrected, because only an operator sets the replicated clock back.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long changed rows may wait. This bounds what a node applies again after a crash.
+const ROW_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
@@ -42,6 +44,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(compare_clocks(Arc::clone(core))),
         tokio::spawn(avoid_leading_if_unhealthy(Arc::clone(core))),
         tokio::spawn(log_leader_changes(Arc::clone(core))),
+        tokio::spawn(write_rows(Arc::clone(core))),
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
         tokio::spawn(run_rollback_detection(Arc::clone(core))),
         tokio::spawn(compare_states(Arc::clone(core))),
@@ -79,6 +82,12 @@ async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
         if unfit {
             core.transfer_to_healthier_member().await;
         }
+    }
+}
+
+async fn write_rows(core: Arc<Core>) {
+    while core.state_replacer.write_rows().is_ok() {
+        tokio::time::sleep(ROW_WRITE_INTERVAL).await;
     }
 }
 

@@ -443,9 +443,10 @@ impl Node {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }
             let (log, store) = (self.core.log.clone(), Arc::clone(&self.core.store));
-            let health = self.core.health.clone();
+            let (health, state) = (self.core.health.clone(), self.core.state_replacer.clone());
             run_maybe_blocking(store.is_blocking(), move || {
                 log.stop();
+                state.write_rows()?;
                 health.run_critical("closing the store", || store.close())
             })
             .await

@@ -396,7 +396,23 @@ async fn stored_rows_match_the_view_after_a_batch() {
         })
         .collect();
     fixture.machine.apply(stream::iter(ticks)).await.unwrap();
+    fixture.machine.replacer().write_rows().unwrap();
     let back = open_machine(&fixture.store, &fixture.codec).await.unwrap();
     assert_eq!(rows(&back.publisher().view()), rows(&fixture.view()));
     assert_eq!(back.publisher().view().clock().0, 490);
+}
+
+#[tokio::test]
+async fn rows_that_waited_do_not_overwrite_an_installed_snapshot() {
+    let mut source = Fixture::with_accounts(5).await;
+    let (meta, bytes) = source.snapshot().await;
+    let mut target = Fixture::new(Arc::clone(&source.keyring), 7).await;
+    target.initialise(&[]).await;
+    let (access_key_id, sealed_secret) = ("AK9".into(), vec![1; 60]);
+    let create = CreateAccount { account: 9, access_key_id, sealed_secret, service: String::new() };
+    target.apply(1, Operation::CreateAccount(create)).await;
+    target.machine.install_snapshot(&meta, SnapshotData::from_bytes(bytes)).await.unwrap();
+    target.machine.replacer().write_rows().unwrap();
+    let back = open_machine(&target.store, &target.codec).await.unwrap();
+    assert_eq!(rows(&back.publisher().view()), rows(&source.view()));
 }

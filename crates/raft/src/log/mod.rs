@@ -169,7 +169,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         durable.await.map_err(|_| io::Error::other("the flusher has stopped"))?
     }
 
-    /// Saves the commit index without a sync. If it is lost, the node learns it again.
+    /// Saves the commit index without a sync. If it is lost, the node learns it again. A node that
+    /// crashed applies its log up to this index, because the stored rows may be older.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.shared.lock();
         let mut batch = Batch::default();
@@ -260,6 +261,11 @@ pub(crate) fn start_log_after(batch: &mut Batch, last: LogId, vote: &Vote) {
     batch.put(Column::RaftMeta, meta::VOTE, vote.encode());
 }
 
+/// Returns the last entry that a stopped node knew to be committed.
+pub(crate) fn committed(store: &dyn Store) -> io::Result<Option<LogId>> {
+    read_meta(store, &meta::COMMITTED, "commit index")
+}
+
 /// Calls `each` for the stored entries in `indexes`. They must not change during this call.
 pub(crate) fn for_each_entry(
     store: &dyn Store,
@@ -296,7 +302,7 @@ impl State {
     fn read(store: &dyn Store) -> io::Result<Self> {
         let last_purged = read_meta::<LogId>(store, &meta::PURGED, "purge marker")?;
         let vote = read_meta::<Vote>(store, &meta::VOTE, "vote")?;
-        let committed = read_meta::<LogId>(store, &meta::COMMITTED, "commit index")?;
+        let committed = committed(store)?;
         let first = first_entry_in_order(store, Order::Ascending)?;
         let last = first_entry_in_order(store, Order::Descending)?;
         let expected = last_purged.map_or(0, |log_id| log_id.index.saturating_add(1));

@@ -1,9 +1,8 @@
 //! The state machine: applies committed entries, publishes the View, makes and installs snapshots.
 //!
 //! ```text
-//! entries ─► state::apply ─► changed rows, encrypted ┐
-//!                                                 ├─► one batch ─► publish the View ─► answer
-//!            last applied log id, membership ─────┘
+//! entries ─► state::apply ─┬─► publish the View ─► answer
+//!                          └─► changed rows wait ─► one batch with the log id and the membership
 //! ```
 
 mod digests;
@@ -14,6 +13,7 @@ mod publisher;
 mod replace;
 mod rows;
 mod snapshot;
+mod unwritten;
 
 use std::io;
 use std::sync::Arc;
@@ -28,10 +28,10 @@ use prost::Message;
 use rows::PendingRowChanges;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 use tokio::time::timeout;
+use unwritten::UnwrittenRows;
 
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
-use crate::failpoint::{self, crash_point};
 use crate::health::Health;
 use crate::history::History;
 use crate::landmark::Landmark;
@@ -59,6 +59,7 @@ pub(crate) struct Machine {
     snapshots: Arc<SnapshotStore>,
     publisher: Arc<ViewPublisher>,
     position: AppliedPosition,
+    unwritten: Arc<UnwrittenRows>,
     removed_members: Arc<RemovedMembers>,
     history: Arc<History>,
     /// Read-locked while the state is changed or snapshotted. A [`StateReplacer`] write-locks it.
@@ -117,6 +118,7 @@ impl Machine {
         let publisher = Arc::new(ViewPublisher::new(view, position.last_log_id));
         let removed_members = Arc::new(RemovedMembers::load(&*store)?);
         let history = Arc::new(History::load(&*store, position.last_log_id)?);
+        let unwritten = UnwrittenRows::new(Arc::clone(&store), codec.clone(), health.clone());
         let (alive, ended) = oneshot::channel();
         let machine = Self {
             store,
@@ -125,6 +127,7 @@ impl Machine {
             snapshots,
             publisher,
             position,
+            unwritten: Arc::new(unwritten),
             removed_members,
             history,
             replace_lock: Arc::default(),
@@ -145,6 +148,7 @@ impl Machine {
             health: self.health.clone(),
             snapshots: Arc::clone(&self.snapshots),
             view_publisher: self.publisher(),
+            unwritten: Arc::clone(&self.unwritten),
             replace_lock: Arc::clone(&self.replace_lock),
         }
     }
@@ -157,14 +161,12 @@ impl Machine {
         Arc::clone(&self.history)
     }
 
-    /// Writes one batch, publishes the View, and responds to the proposers, in this order.
-    fn write_batch(&mut self, pending: PendingBatch) -> io::Result<()> {
+    /// Writes the rows if they cannot wait, publishes the View, and responds to the proposers.
+    fn finish_batch(&mut self, pending: PendingBatch) -> io::Result<()> {
         if pending.replies.is_empty() {
             return Ok(());
         }
         let mut batch = Batch::default();
-        pending.changes.write_to(&mut batch, &self.codec)?;
-        rows::write_position(&mut batch, &pending.position);
         self.history.record(&mut batch, &pending.entries);
         for former in &pending.replaced_memberships {
             self.removed_members.record_removals(&mut batch, former, &pending.position.membership);
@@ -172,12 +174,10 @@ impl Machine {
         if pending.view.wrapped_root_keys() != self.publisher.view().wrapped_root_keys() {
             node_metadata::put_wrapped_roots(&mut batch, pending.view.wrapped_root_keys());
         }
-        self.health.run_critical("writing the state", || {
-            crash_point(failpoint::APPLY_BEFORE_WRITE);
-            self.store.write(batch)?;
-            crash_point(failpoint::APPLY_AFTER_WRITE);
-            Ok(())
-        })?;
+        self.unwritten.add(pending.changes, &pending.position, batch)?;
+        if !pending.replaced_memberships.is_empty() {
+            self.unwritten.write()?;
+        }
         self.position = pending.position;
         self.publisher.publish(pending.view, self.position.last_log_id, &pending.digests);
         for (responder, reply) in pending.replies {
@@ -296,19 +296,23 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let (entry, responder) = next?;
             if let Err(error) = pending.apply(&self.codec, entry, responder) {
                 // Write the entries that were applied so far, and respond to their proposers.
-                self.write_batch(pending)?;
+                self.finish_batch(pending)?;
+                self.unwritten.write()?;
                 return Err(self.health.fail("applying the log", error));
             }
             if pending.is_full() {
-                self.write_batch(pending)?;
+                self.finish_batch(pending)?;
                 pending = self.new_batch();
             }
         }
-        self.write_batch(pending)
+        self.finish_batch(pending)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let replace_lock = Some(Arc::clone(&self.replace_lock).read_owned().await);
+        // The log is purged only up to a snapshot, so never beyond the stored rows. A failure
+        // stops the node, which then purges nothing.
+        let _ = self.unwritten.write();
         // View and position are taken together, so that the metadata matches the contents.
         SnapshotBuilder {
             replace_lock,
@@ -326,6 +330,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> io::Result<()> {
         self.health.check()?;
         let _in_use = Arc::clone(&self.replace_lock).read_owned().await;
+        // Rows that still waited would later overwrite the snapshot's.
+        self.unwritten.write()?;
         let installation = install::Installation {
             store: Arc::clone(&self.store),
             codec: self.codec.clone(),

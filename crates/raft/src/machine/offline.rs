@@ -29,7 +29,7 @@ pub struct StoredState {
     /// The state after all log entries. It includes entries that the node did not know to be
     /// committed, because any of them may have been acknowledged.
     pub view: View,
-    /// The last index that the node itself had applied. `view` may include later entries.
+    /// The last index that the node knew to be committed. `view` may include later entries.
     pub known_committed_index: u64,
     pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
@@ -91,7 +91,8 @@ pub fn read(
         last = Some(entry.log_id);
         Ok(())
     })?;
-    let known_committed_index = position.last_log_id.map_or(0, |log_id| log_id.index);
+    let committed = position.last_log_id.max(log::committed(&**store)?);
+    let known_committed_index = committed.map_or(0, |log_id| log_id.index);
     let addresses = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
     let addresses = addresses.map(|(_, member)| member.address.clone()).collect();
     Ok(StoredState {

@@ -14,6 +14,7 @@ use openraft::EntryPayload;
 use tokio::sync::RwLock;
 
 use super::install::Installation;
+use super::unwritten::UnwrittenRows;
 use super::{SnapshotStore, ViewPublisher, apply_command, rows, snapshot};
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
@@ -29,6 +30,7 @@ pub(crate) struct StateReplacer {
     pub(super) health: Health,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) view_publisher: Arc<ViewPublisher>,
+    pub(super) unwritten: Arc<UnwrittenRows>,
     pub(super) replace_lock: Arc<RwLock<()>>,
 }
 
@@ -56,6 +58,7 @@ impl StateReplacer {
     /// used, even if it has the same log index: the state may have diverged after it was written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
         let exclusive = self.replace_lock.write().await;
+        self.write_rows()?;
         let (view, meta) =
             (self.view_publisher.view(), rows::read_position(&*self.store)?.snapshot_meta());
         drop(exclusive);
@@ -70,9 +73,14 @@ impl StateReplacer {
         .await
     }
 
+    /// Brings the stored rows and their position up to the View.
+    pub(crate) fn write_rows(&self) -> io::Result<()> {
+        self.unwritten.write()
+    }
+
     fn replay_log_and_install(self, mut view: View) -> io::Result<u64> {
+        self.write_rows()?;
         let Self { store, codec, health, snapshots, view_publisher: publisher, .. } = self;
-        health.check()?;
         let position = rows::read_position(&*store)?;
         let applied = position.last_log_id.map_or(0, |log_id| log_id.index);
         log::for_each_entry(&*store, view.applied_index() + 1..=applied, |entry| {

@@ -27,7 +27,7 @@ pub(super) struct PendingRowChanges {
 }
 
 impl PendingRowChanges {
-    pub(super) fn extend(&mut self, changes: Vec<RowChange>) {
+    pub(super) fn extend(&mut self, changes: impl IntoIterator<Item = RowChange>) {
         for change in changes {
             let value_bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
             self.bytes += change.key.len() + value_bytes(&change.value);
@@ -36,6 +36,10 @@ impl PendingRowChanges {
                 self.bytes -= key_bytes + value_bytes(&overtaken);
             }
         }
+    }
+
+    pub(super) fn append(&mut self, later: Self) {
+        self.extend(later.rows.into_iter().map(|(key, value)| RowChange { key, value }));
     }
 
     pub(super) fn size_in_bytes(&self) -> usize {

@@ -141,9 +141,9 @@ async fn erase_removes_deleted_key_material_from_all_files() {
             column_rows(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW_PREFIX);
         found.unwrap().1
     };
-    let row = key_row(&*store);
     let entry = column_rows(&*store, Column::RaftLog).pop().unwrap().1;
     build_snapshot(&node, imported).await;
+    let row = key_row(&*store);
     let snapshotted = disk.snapshot_sample();
     let lost = propose_ok(&node, delete_material()).await;
     assert_eq!(node.view().erasures().last_deletion_index(), lost);

@@ -9,3 +9,4 @@ mod erasure;
 mod restart;
 mod root_key_rotation;
 mod traps;
+mod unwritten_rows;

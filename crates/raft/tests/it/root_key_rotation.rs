@@ -60,6 +60,7 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     let (outcome, _) = node.propose(prepare_root_key_rotation(&cluster, &new)).await.unwrap();
     assert!(is_done(&outcome), "{outcome:?}");
     let (_, second) = node.propose(create_account(2)).await.unwrap();
+    node.shutdown().await.unwrap();
     let written: Vec<Row> =
         state_rows(&store).into_iter().filter(|row| !before.contains(row)).collect();
     assert!(written.len() > 2 && !written.iter().any(reads));
@@ -72,7 +73,6 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     assert!(!identity.is_empty() && !identity.iter().any(holds));
 
     // The new seal alone unseals the node, and the old seal does not.
-    node.shutdown().await.unwrap();
     let format = NodeMetadata::read(&*store).unwrap().unwrap();
     assert!(seal::unseal(&[old], &format.wrapped_root_keys, format.cluster_id).is_err());
     let root = seal::unseal(&[new], &format.wrapped_root_keys, format.cluster_id).unwrap();

@@ -147,7 +147,7 @@ async fn trap_04_a_failed_write_stops_the_node() {
         let cluster = TestCluster::new();
         let (store, node) = bootstrapped_node(&cluster).await;
         store.fail_nth_write(which);
-        // The write of the log, commit index or state fails. Only the last also loses the reply.
+        // The write of the log, commit index or state fails.
         let _ = timeout(Duration::from_secs(5), node.propose(create_account(1))).await.unwrap();
         let reason = timeout(Duration::from_secs(5), node.wait_for_failure()).await.unwrap();
         assert!(reason.contains("injected write failure"), "{reason}");
