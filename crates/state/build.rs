@@ -13,6 +13,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let secret = SECRET_MESSAGES.map(|name| format!(".keystead.state.v1.{name}"));
     prost_build::Config::new()
         .btree_map(["."])
+        // A copy of a command shares these, and a decoded one borrows them.
+        .bytes([".keystead.state.v1.CommandAudit.records"])
         .skip_debug(secret)
         // Boxed because the other outcomes are much smaller.
         .boxed(".keystead.state.v1.Outcome.result.messages_received")

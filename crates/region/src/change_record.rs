@@ -58,7 +58,8 @@ impl ChangeRecord {
         }
         event.commit = Commit::Proposed;
         let event_id = event.event_id.0.bytes().to_vec();
-        CommandAudit { node_id: node.0, event_id, records: event.clone().into_change_records() }
+        let records = event.clone().into_change_records().into_iter().map(Into::into).collect();
+        CommandAudit { node_id: node.0, event_id, records }
     }
 
     /// Notes the outcome of a command. `carried` says whether that had the record.

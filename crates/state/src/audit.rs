@@ -5,6 +5,7 @@ use std::sync::Arc;
 use keystead_types::NodeId;
 use rpds::RedBlackTreeMapSync;
 
+use crate::digest::RowHash;
 use crate::proto::{
     AnchorRecord, AuditKey, AuditRecord, ChangeRecord, DeliveryRecord, IncarnationStart,
     TrailRecord,
@@ -17,12 +18,20 @@ pub const RESTORE_ORIGIN: &str = "restore/";
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
     pub(crate) record: Option<Arc<AuditRecord>>,
-    pub(crate) changes: RedBlackTreeMapSync<u64, Arc<ChangeRecord>>,
+    pub(crate) changes: RedBlackTreeMapSync<u64, WaitingChange>,
     pub(crate) change_bytes: usize,
     pub(crate) anchors: RedBlackTreeMapSync<String, Arc<AnchorRecord>>,
     pub(crate) trails: RedBlackTreeMapSync<String, Arc<TrailRecord>>,
     pub(crate) deliveries: RedBlackTreeMapSync<String, Arc<DeliveryRecord>>,
     pub(crate) usage: UsageCounts,
+}
+
+/// The record of a change, with the size and hash of its row, so that its removal encodes nothing.
+#[derive(Debug, Clone)]
+pub(crate) struct WaitingChange {
+    pub(crate) record: ChangeRecord,
+    pub(crate) bytes: usize,
+    pub(crate) hash: RowHash,
 }
 
 impl Audit {
@@ -48,7 +57,7 @@ impl Audit {
 
     /// Returns the records of changes that wait and have a greater number, in order.
     pub fn changes_after(&self, number: u64) -> impl Iterator<Item = &ChangeRecord> {
-        self.changes.range(number.saturating_add(1)..).map(|(_, change)| &**change)
+        self.changes.range(number.saturating_add(1)..).map(|(_, change)| &change.record)
     }
 
     /// Returns the number of the latest change, or 0 if there was none.

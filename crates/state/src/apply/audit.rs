@@ -27,7 +27,7 @@ pub(super) fn record_change(
     };
     let events = before.map(|before| key_events((before, next.view), operation, result));
     let records = audit.records.iter().map(|record| ChangeRecord {
-        record: record.clone(),
+        record: record.to_vec(),
         outcome: outcome.encode_to_vec(),
         ..ChangeRecord::default()
     });

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::Transition;
+use crate::audit::WaitingChange;
+use crate::digest::RowHash;
 use crate::proto::{
     AnchorRecord, AuditRecord, ChangeRecord, DeliveryRecord, TrailRecord, UsageRecord,
 };
@@ -24,16 +26,17 @@ impl Transition<'_> {
 
     pub(crate) fn put_change_record(&mut self, change: ChangeRecord) {
         let encoded = change.encode_to_vec();
-        self.view.audit.change_bytes += encoded.len();
-        self.put_row(rows::change_record(change.number), None, encoded);
-        self.view.audit.changes.insert_mut(change.number, Arc::new(change));
+        let (number, bytes) = (change.number, encoded.len());
+        let hash = self.replace_row(rows::change_record(number), RowHash::default(), encoded);
+        self.view.audit.change_bytes += bytes;
+        self.view.audit.changes.insert_mut(number, WaitingChange { record: change, bytes, hash });
     }
 
     pub(crate) fn remove_change_record(&mut self, number: u64) {
         let Some(old) = self.view.audit.changes.get(&number) else { return };
-        let encoded = old.encode_to_vec();
-        self.view.audit.change_bytes -= encoded.len();
-        self.delete_row(rows::change_record(number), Some(encoded));
+        self.view.audit.change_bytes -= old.bytes;
+        self.view.digest.subtract(old.hash);
+        self.delete_row(rows::change_record(number), None);
         self.view.audit.changes.remove_mut(&number);
     }
 

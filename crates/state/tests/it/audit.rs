@@ -10,7 +10,7 @@ use crate::common::*;
 const NODE: u64 = 7;
 
 fn run_recorded(replica: &mut TestNode, request: u32, operation: Operation) {
-    let records = vec![request.to_string().into_bytes()];
+    let records = vec![request.to_string().into()];
     let audit = Some(proto::CommandAudit { node_id: NODE, event_id: vec![1; 16], records });
     let plain = command(replica.view.clock().0, operation);
     replica.apply_command(&Command {
