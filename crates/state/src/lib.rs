@@ -46,7 +46,7 @@ pub mod proto {
 pub use apply::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
     IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
-    TRAILS_VERSION, UnknownCommand, apply, required_version,
+    TRAILS_VERSION, UnknownCommand, apply, preview_key, required_version,
 };
 pub use audit::{Audit, RESTORE_ORIGIN};
 pub use differences::Difference;

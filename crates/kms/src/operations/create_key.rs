@@ -5,8 +5,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::materials::KeyAttributes;
-use keystead_region::region::RegionServer;
-use keystead_state::{Pairs, proto};
+use keystead_state::{Pairs, preview_key, proto};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::key_material::parse_enum;
@@ -134,12 +133,11 @@ impl Operation for CreateKey {
             family,
             stored: stored.clone(),
         };
+        let expected = preview_key(&call.view, &command);
         let command = propose::command(call, command.into())?;
         call.describe_change(|event| {
-            let view = RegionServer::preview(&call.view, &command).map(|(view, _)| view);
-            let expected = view.and_then(|view| {
-                Some(metadata::key_metadata(view.key(&id)?, call.region.name(), &view))
-            });
+            let expected =
+                expected.map(|key| metadata::key_metadata(&key, call.region.name(), &call.view));
             let arn = KeyArn { region: call.region.name().clone(), account, id };
             event.set_response(Parameters::new().message("keyMetadata", expected.as_ref()));
             event.add_key(arn);

@@ -1,19 +1,23 @@
 //! Commands that create, enable, disable and delete keys, and that change their descriptions.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use keystead_types::{
-    AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
+    AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, Region, UnixMillis,
 };
 
 use super::{
-    OpResult, customer_key_unless_stale, done, key_stores, parse_key_id, policies, regions,
+    OpResult, Refusal, customer_key_unless_stale, done, key_stores, parse_key_id, policies, regions,
 };
 use crate::apply::refuse_pending_deletion;
-use crate::model::{Key, MultiRegion, RelatedKeysSecret};
+use crate::model::{Key, MultiRegion, Policy, RelatedKeysSecret};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
 use crate::records::{enum_from_code, read_material};
 use crate::transition::Transition;
+use crate::view::View;
 
 pub(super) fn create(
     next: &mut Transition<'_>,
@@ -49,7 +53,29 @@ pub(super) fn create(
         let arn = KeyArn { region: region.clone(), account, id };
         policies::refuse_lockout(next.view, command, check, &arn, policy)?;
     }
-    let created = next.view.clock;
+    let key = new_key(op, region, next.view.clock, || match given {
+        Some(policy) => next.intern_policy(policy),
+        None => next.intern_policy_text(&op.policy),
+    })?;
+    next.put_key(key);
+    Ok(OutcomeResult::KeyCreated(proto::KeyCreated { key: op.key.clone() }))
+}
+
+/// Returns the key that `op` creates if the state accepts it, but with an empty policy.
+pub fn preview_key(view: &View, op: &proto::CreateKey) -> Option<Key> {
+    let no_policy = || Arc::new(Policy::new("", BTreeMap::new()));
+    new_key(op, view.region()?.clone(), view.clock, no_policy).ok()
+}
+
+/// Calls `policy` only if `op` is well formed.
+fn new_key(
+    op: &proto::CreateKey,
+    region: Region,
+    created: UnixMillis,
+    policy: impl FnOnce() -> Arc<Policy>,
+) -> Result<Key, Refusal> {
+    let id = parse_key_id(op.key.as_ref())?;
+    let account = AccountId::from_number(op.account).ok_or(Reason::Malformed)?;
     let material = match op.material.clone() {
         Some(record) => {
             let material = read_material(record).ok_or(Reason::Malformed)?;
@@ -62,11 +88,7 @@ pub(super) fn create(
     let usage = enum_from_code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
     let family = RelatedKeysSecret::from_bytes(&op.family).ok_or(Reason::Malformed)?;
     let related = || Box::new(MultiRegion::new_primary(region, family));
-    let policy = match given {
-        Some(policy) => next.intern_policy(policy),
-        None => next.intern_policy_text(&op.policy),
-    };
-    let key = Key {
+    Ok(Key {
         id,
         account,
         manager: KeyManager::Customer,
@@ -78,7 +100,7 @@ pub(super) fn create(
         created,
         current_material: material.is_some().then_some(0),
         materials: material.into_iter().collect(),
-        policy,
+        policy: policy(),
         tags: (&op.tags).into(),
         deletion_at: None,
         pending_window_days: 0,
@@ -87,9 +109,7 @@ pub(super) fn create(
         rotation: None,
         rights_removed_at: 0,
         tags_changed_at: 0,
-    };
-    next.put_key(key);
-    Ok(OutcomeResult::KeyCreated(proto::KeyCreated { key: op.key.clone() }))
+    })
 }
 
 pub(super) fn enable(next: &mut Transition<'_>, at: u64, op: &proto::EnableKey) -> OpResult {

@@ -40,6 +40,7 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
+pub use keys::preview_key;
 pub use versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
     IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
