@@ -365,8 +365,16 @@ class TestUnauthenticated:
         assert json.loads(line)["eventName"] == "AssumeRoleWithWebIdentity"
         assert len(line) <= STRANGERS_BYTES
 
-    def test_long_headers_have_a_small_record(self, server):
-        claims = {"access_key": "A" * 4000, "headers": {"User-Agent": '"' * 4000}}
+    def test_a_user_agent_need_not_be_ascii(self, server):
+        # The client sends headers in Latin-1.
+        for sent, recorded in ("caf\xc3\xa9/1", "café/1"), ("caf\xe9/1", "caf\ufffd/1"):
+            reply = server.call("ListKeys", access_key="A" * 20, headers={"User-Agent": sent})
+            line = line_of(server, reply.headers["x-amzn-RequestId"])
+            assert json.loads(line)["userAgent"] == recorded
+
+    @pytest.mark.parametrize("filler", ['"', "\xc2\x85"], ids=["quotes", "escaped"])
+    def test_long_headers_have_a_small_record(self, server, filler):
+        claims = {"access_key": "A" * 4000, "headers": {"User-Agent": filler * 4000}}
         reply = server.call("Encrypt", {"KeyId": "k" * 2000}, **claims)
         assert reply.status == 400
         assert len(line_of(server, reply.headers["x-amzn-RequestId"])) <= STRANGERS_BYTES

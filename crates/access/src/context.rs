@@ -22,7 +22,7 @@ use crate::batch_caller::BatchCaller;
 use crate::credentials::Credentials;
 
 const IDS_PER_DRAW: usize = 64;
-const MAX_USER_AGENT_CHARS: usize = 1024;
+const MAX_USER_AGENT_BYTES: usize = 1024;
 /// The parameters of a presigned URL that belong to its signature. A retry may be signed again.
 const SIGNATURE_PARAMETERS: [&str; 7] = [
     "X-Amz-Algorithm",
@@ -155,8 +155,8 @@ impl RequestContext {
         region: &Region,
     ) -> Box<Event> {
         let mut agent = self.client.user_agent.clone().unwrap_or_default();
-        if agent.len() > MAX_USER_AGENT_CHARS {
-            agent = String::from_iter(agent.chars().take(MAX_USER_AGENT_CHARS)).into();
+        if agent.len() > MAX_USER_AGENT_BYTES {
+            agent = agent[..agent.floor_char_boundary(MAX_USER_AGENT_BYTES)].into();
         }
         let address = SourceAddress::Ip(self.client.address);
         Box::new(Event {

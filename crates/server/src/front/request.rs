@@ -101,7 +101,7 @@ impl HttpRequest {
                 .tls
                 .clone()
                 .map(|tls| TlsDetails { client_provided_host_header: host_of(head), ..tls }),
-            user_agent: text(found.user_agent).map(Arc::from),
+            user_agent: found.user_agent.map(|agent| lossy_text(agent.as_bytes())),
             referer: text(found.referer).map(str::to_owned),
             source_arn: text(found.source_arn).map(str::to_owned),
             source_account: text(found.source_account).map(str::to_owned),
@@ -116,6 +116,12 @@ impl HttpRequest {
         }
         Ok(context)
     }
+}
+
+/// Replaces what is not UTF-8, so that one odd byte does not hide the rest from the audit trail.
+fn lossy_text(bytes: &[u8]) -> Arc<str> {
+    // `from_utf8` is much faster.
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), Arc::from)
 }
 
 /// The first value of each header that the context needs.
