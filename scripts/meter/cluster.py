@@ -51,6 +51,11 @@ class Node:
         stack.callback(self.process.kill)
         wait_for(f"{self.folder.name} to be ready", self.is_ready)
 
+    def stop(self) -> None:
+        self.process.terminate()
+        if status := self.process.wait(PATIENCE_SECONDS):
+            raise MeterError(f"{self.folder.name} stopped with status {status}")
+
     def is_ready(self) -> bool:
         if (status := self.process.poll()) is not None:
             log = (self.folder / "log").read_text()
