@@ -245,8 +245,8 @@ class TestKeyNames:
     def test_an_alias_is_no_key_id(self, kms, key, operation):
         name = unique_alias()
         kms.create_alias(AliasName=name, TargetKeyId=key["KeyId"])
-        for reference in (name, alias_arn(name)):
-            with refused("NotFoundException"):
+        for reference, code in (name, "NotFoundException"), (alias_arn(name), "InvalidArnException"):
+            with refused(code):
                 getattr(kms, operation)(KeyId=reference, **BY_ID[operation])
 
     @pytest.mark.parametrize(
@@ -254,7 +254,7 @@ class TestKeyNames:
         ["arn:aws:kms", "arn:aws:kms:us-east-1:000000000000", "arn:aws:s3:us-east-1:1:key/x"],
     )
     def test_malformed_arn(self, kms, reference):
-        with refused("InvalidArnException"):
+        with refused("NotFoundException", f"Invalid arn {reference}"):
             kms.describe_key(KeyId=reference)
 
 

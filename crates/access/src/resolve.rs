@@ -200,7 +200,7 @@ impl Resolver<'_> {
         text: &str,
         allow_alias: bool,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let malformed = || messages::invalid_arn(text);
+        let malformed = || messages::invalid_key_arn(text);
         let arn = Arn::parse(text).ok_or_else(malformed)?;
         let account: AccountId = arn.account.parse().map_err(|_| malformed())?;
         if arn.partition != PARTITION || arn.service != "kms" {
@@ -213,7 +213,10 @@ impl Resolver<'_> {
         if let Some(id) = arn.resource.strip_prefix("key/") {
             let id = id.parse().map_err(|_| messages::invalid_key_id(text))?;
             Ok(self.key_by_id(account, id))
-        } else if allow_alias && arn.resource.starts_with(AliasName::PREFIX) {
+        } else if arn.resource.starts_with(AliasName::PREFIX) {
+            if !allow_alias {
+                return Err(messages::alias_not_supported());
+            }
             let name = arn.resource.parse().map_err(|_| malformed())?;
             Ok(self.key_by_alias(account, name))
         } else {

@@ -156,8 +156,17 @@ pub fn wrong_region(region: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid arn {region}"))
 }
 
+/// The ARN of a principal is malformed.
 pub fn invalid_arn(arn: impl Display) -> Error {
-    Error::new(ErrorCode::InvalidArnException, format!("Invalid arn '{arn}'"))
+    Error::new(ErrorCode::InvalidArnException, format!("ARN is not valid: {arn}"))
+}
+
+pub fn invalid_key_arn(arn: impl Display) -> Error {
+    Error::new(ErrorCode::NotFoundException, format!("Invalid arn {arn}"))
+}
+
+pub fn alias_not_supported() -> Error {
+    Error::new(ErrorCode::InvalidArnException, "Key Aliases are not supported for this operation.")
 }
 
 pub fn alias_not_found(arn: impl Display) -> Error {
