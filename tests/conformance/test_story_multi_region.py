@@ -211,7 +211,8 @@ class TestRefusals:
     def test_only_a_primary_is_replicated(self, kms, other_region, key, replicated):
         for client, key_id in ((kms, key["KeyId"]), (other_region, replicated)):
             arn = described(client, key_id)["Arn"]
-            with refused("UnsupportedOperationException", no_primary(arn)):
+            said = no_primary(arn) if key_id == replicated else f"{arn} is not a multi-region key."
+            with refused("UnsupportedOperationException", said):
                 client.replicate_key(KeyId=key_id, ReplicaRegion=REGION)
 
     def test_a_region_has_one_related_key(self, kms, replicated):
@@ -224,13 +225,14 @@ class TestRefusals:
             kms.replicate_key(KeyId=primary, ReplicaRegion="ap-south-1")
 
     def test_only_the_primary_rotates(self, kms, other_region, replicated):
-        calls = (
-            other_region.enable_key_rotation,
-            other_region.disable_key_rotation,
-            other_region.rotate_key_on_demand,
-        )
-        for call in calls:
-            with refused("UnsupportedOperationException", no_primary(key_arn(replicated, OTHER_REGION))):
+        calls = {
+            "EnableKeyRotation": other_region.enable_key_rotation,
+            "DisableKeyRotation": other_region.disable_key_rotation,
+            "RotateKeyOnDemand": other_region.rotate_key_on_demand,
+        }
+        what = f"{key_arn(replicated, OTHER_REGION)} is a multi-region replica key"
+        for name, call in calls.items():
+            with refused("UnsupportedOperationException", f"{what} which is not valid for {name}."):
                 call(KeyId=replicated)
 
     def test_a_policy_that_locks_its_author_out(self, kms, primary):
@@ -302,11 +304,13 @@ class TestPromotion:
         assert kms.get_key_rotation_status(KeyId=replicated)["KeyRotationEnabled"]
 
     def test_there_has_to_be_a_replica(self, kms, primary):
-        with refused("NotFoundException"):
+        said = f"{primary} does not have a replica key in the specified Region."
+        with refused("ValidationException", said):
             kms.update_primary_region(KeyId=primary, PrimaryRegion=OTHER_REGION)
 
     def test_a_replica_cannot_give_it_away(self, other_region, replicated):
-        with refused("UnsupportedOperationException", no_primary(key_arn(replicated, OTHER_REGION))):
+        said = f"{key_arn(replicated, OTHER_REGION)} is not a multi-Region primary key."
+        with refused("KMSInvalidStateException", said):
             other_region.update_primary_region(KeyId=replicated, PrimaryRegion=REGION)
 
     def test_a_replica_that_is_disabled_does_not_take_it(self, kms, other_region, replicated):

@@ -103,14 +103,30 @@ pub fn not_primary(arn: impl Display) -> Error {
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
+/// UpdatePrimaryRegion was called on a replica.
+pub fn replica_cannot_hand_over(arn: impl Display) -> Error {
+    invalid_state(arn, "is not a multi-Region primary key.")
+}
+
+pub fn not_multi_region(arn: impl Display) -> Error {
+    let text = format!("{arn} is not a multi-region key.");
+    Error::new(ErrorCode::UnsupportedOperationException, text)
+}
+
+pub fn replica_not_valid_for_operation(arn: impl Display, operation: &str) -> Error {
+    let text = format!("{arn} is a multi-region replica key which is not valid for {operation}.");
+    Error::new(ErrorCode::UnsupportedOperationException, text)
+}
+
 /// The Region already has a replica of the key, or is the key's own Region.
-pub fn replica_exists(arn: impl Display) -> Error {
-    let text = format!("{arn} already has a related key in that Region.");
+pub fn replica_exists() -> Error {
+    let text = "You can create only one replica of each primary key in each AWS Region.";
     Error::new(ErrorCode::AlreadyExistsException, text)
 }
 
-pub fn replica_not_found(arn: impl Display) -> Error {
-    Error::new(ErrorCode::NotFoundException, format!("{arn} has no replica in that Region."))
+pub fn replica_not_found(id: impl Display) -> Error {
+    let text = format!("{id} does not have a replica key in the specified Region.");
+    Error::new(ErrorCode::ValidationException, text)
 }
 
 pub fn region_not_connected() -> Error {

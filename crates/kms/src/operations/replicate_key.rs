@@ -66,6 +66,7 @@ impl Operation for ReplicateKey {
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
+        key.multi_region.as_ref().ok_or_else(|| messages::not_multi_region(call.key_arn(key)))?;
         key.as_primary().ok_or_else(|| messages::not_primary(call.key_arn(key)))?;
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
         let command = proto::ReplicateKey {

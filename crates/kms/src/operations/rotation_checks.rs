@@ -31,7 +31,9 @@ pub(super) fn check_auto_rotatable(call: &Call<'_>, operation: &str) -> Result<(
 pub(super) fn reject_replica(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
     match key.as_replica() {
-        Some(_) => Err(messages::not_primary(call.key_arn(key))),
+        Some(_) => {
+            Err(messages::replica_not_valid_for_operation(call.key_arn(key), call.operation))
+        }
         None => Ok(()),
     }
 }

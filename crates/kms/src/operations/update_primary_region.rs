@@ -37,7 +37,8 @@ impl Operation for UpdatePrimaryRegion {
     /// then the key stays usable, but its shared properties cannot change.
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        key.as_primary().ok_or_else(|| messages::not_primary(call.key_arn(key)))?;
+        key.multi_region.as_ref().ok_or_else(|| messages::not_multi_region(call.key_arn(key)))?;
+        key.as_primary().ok_or_else(|| messages::replica_cannot_hand_over(call.key_arn(key)))?;
         let region = input.primary_region();
         if let Some(successor) =
             region.parse().ok().filter(|region| needs_replica_check(key, region))
