@@ -147,7 +147,8 @@ def test_more_material_and_descriptions(kms, keystead, tmp_path):
     imports(keystead(key["KeyId"], first, "--description", "the first"), key)
     second = make_material("SYMMETRIC_DEFAULT", tmp_path)
     done = keystead(key["KeyId"], second)
-    assert (done.returncode, done.stderr) == (REFUSED, "keystead: IncorrectKeyMaterialException\n")
+    assert done.returncode == REFUSED
+    assert "IncorrectKeyMaterialException: Imported key material does not have" in done.stderr
     imports(keystead(key["KeyId"], second, *NEW, "--description", "the second"), key)
     about = {"KeyId": key["KeyId"], "IncludeKeyMaterial": "ALL_KEY_MATERIAL"}
     materials = kms.list_key_rotations(**about)["Rotations"]

@@ -7,7 +7,7 @@ import os
 import pytest
 from ber import pkcs8_in_ber
 from cryptography.hazmat.primitives import serialization
-from expect import EMPTY, refused
+from expect import EMPTY, refused, refused_saying
 from families import enumeration
 from importing import (
     FOR_EVER,
@@ -77,11 +77,12 @@ class TestImport:
         use(kms, key, spec, material)
 
         # Another one is never taken, the same one always.
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        said = "the expected identifier" if spec == "SYMMETRIC_DEFAULT" else "not one that was imported"
+        with refused_saying("IncorrectKeyMaterialException", said):
             import_material(kms, key, make_material(spec))
         kms.delete_imported_key_material(KeyId=key["KeyId"])
         assert state(kms, key) == "PendingImport"
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", said):
             import_material(kms, key, make_material(spec))
         assert state(kms, key) == "PendingImport"
         assert import_material(kms, key, material).get("KeyMaterialId") == answer.get(
@@ -281,7 +282,7 @@ class TestExpiry:
             kms.decrypt(CiphertextBlob=blob)
 
         clock.set(datetime.timedelta(seconds=3700))
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "the expected identifier"):
             import_material(kms, key, os.urandom(32))
         import_material(kms, key, material)
         assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == SECRET
@@ -408,9 +409,9 @@ class TestMoreMaterials:
         about = {"KeyId": key["KeyId"]}
         first = kms.describe_key(**about)["KeyMetadata"]["CurrentKeyMaterialId"]
         second = os.urandom(32)
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "the expected identifier"):
             import_material(kms, key, second, ImportType="EXISTING_KEY_MATERIAL")
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "is already associated"):
             import_material(kms, key, material, ImportType="NEW_KEY_MATERIAL")
         waiting = import_material(kms, key, second, ImportType="NEW_KEY_MATERIAL")["KeyMaterialId"]
         metadata = kms.describe_key(**about)["KeyMetadata"]
@@ -431,13 +432,13 @@ class TestMoreMaterials:
         answer = kms.delete_imported_key_material(**about, KeyMaterialId=waiting)
         assert answer["KeyMaterialId"] == waiting
         assert state(kms, key) == "Enabled"
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "the expected identifier"):
             import_material(kms, key, second)
         import_material(kms, key, os.urandom(32), ImportType="NEW_KEY_MATERIAL")
 
     def test_the_id_must_be_that_of_the_material(self, kms, imported):
         key, material = imported
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", f"identifier ({'0' * 64})"):
             import_material(kms, key, material, KeyMaterialId="0" * 64)
         with refused("ValidationException"):
             import_material(
@@ -478,7 +479,12 @@ def test_data_folders_keep_imported_material(durable_node):
     kms = durable_node.client()
     assert kms.describe_key(KeyId=key["KeyId"])["KeyMetadata"] == before
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == SECRET
-    with refused("IncorrectKeyMaterialException", EMPTY):
+    with refused_saying("IncorrectKeyMaterialException", "the expected identifier"):
         import_material(kms, gone, os.urandom(32))
     import_material(kms, gone, material)
     import_material(kms, waiting, material, given)
+
+
+def test_the_origin_is_checked_before_the_expiry(kms, key):
+    with refused_saying("UnsupportedOperationException", "origin is AWS_KMS"):
+        kms.import_key_material(KeyId=key["KeyId"], ImportToken=b"x", EncryptedKeyMaterial=b"x")

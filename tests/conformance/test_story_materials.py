@@ -7,7 +7,7 @@ import time
 
 import pytest
 from botocore.exceptions import ClientError
-from expect import EMPTY, pages, refused
+from expect import pages, refused, refused_saying
 from importing import FOR_EVER, import_material, new_external_key, parameters, until
 
 NEW = {"ImportType": "NEW_KEY_MATERIAL"}
@@ -144,7 +144,7 @@ class TestSeveral:
             key.rotate()
         # One that was current once is no new one, and does not become current again.
         for id_ in (first, second):
-            with refused("IncorrectKeyMaterialException", EMPTY):
+            with refused_saying("IncorrectKeyMaterialException", "is already associated"):
                 key.take(key.materials[id_], **NEW)
         assert key.take(key.materials[first], **EXISTING) == first
         with refused("KMSInvalidStateException", nothing):
@@ -227,7 +227,7 @@ class TestLost:
             (key.materials[lost], NEW),
             (key.materials[kept[0]], {"KeyMaterialId": lost}),
         ):
-            with refused("IncorrectKeyMaterialException", EMPTY):
+            with refused("IncorrectKeyMaterialException"):
                 import_material(kms, key.key, material, key.token, **about)
         # What is there may be imported again, and replaces nothing.
         for id_ in kept:
@@ -283,7 +283,7 @@ def test_what_waits_may_be_replaced(kms):
     key.lose(waiting)
     assert key.state == "Enabled" and len(key.listed("KeyMaterialId")) == 2
     key.check_opens()
-    with refused("IncorrectKeyMaterialException", EMPTY):
+    with refused_saying("IncorrectKeyMaterialException", "not one that was imported"):
         key.take(key.materials[waiting], **EXISTING)
     other = key.take(**NEW)
     key.rotate()
@@ -309,7 +309,7 @@ class TestExpiry:
         assert told == [(id_, *(gone if id_ == lost else there)) for id_ in ids]
         dates = [valid_to is not None for (valid_to,) in key.listed("ValidTo")]
         assert dates == [id_ != lost for id_ in ids]
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "not one that was imported"):
             key.take()
         key.take(key.materials[lost])
         key.check_opens()
@@ -333,7 +333,7 @@ class TestExpiry:
             key.rotate()
         assert key.state == "Enabled" and len(key.listed("KeyMaterialId")) == 2
         key.check_opens()
-        with refused("IncorrectKeyMaterialException", EMPTY):
+        with refused_saying("IncorrectKeyMaterialException", "not one that was imported"):
             key.take(key.materials[waiting], **EXISTING)
         assert key.take(key.materials[waiting], **NEW) == waiting
         key.rotate()

@@ -40,10 +40,28 @@ pub fn material_pending_rotation(
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// The imported key material has the wrong format, differs from the material imported earlier, or
-/// is declared as new but is already known.
+/// The imported key material has the wrong format. A reason would tell something about its bytes.
 pub fn incorrect_key_material() -> Error {
     Error::without_message(ErrorCode::IncorrectKeyMaterialException)
+}
+
+pub fn unexpected_key_material(expected_id: impl Display) -> Error {
+    let text =
+        format!("Imported key material does not have the expected identifier ({expected_id}).");
+    Error::new(ErrorCode::IncorrectKeyMaterialException, text)
+}
+
+pub fn material_not_new(id: impl Display, arn: impl Display) -> Error {
+    let text = format!(
+        "Key material (id: {id}) being imported as NEW_KEY_MATERIAL is already associated with KMS \
+         key {arn}."
+    );
+    Error::new(ErrorCode::IncorrectKeyMaterialException, text)
+}
+
+pub fn material_not_imported_before(arn: impl Display) -> Error {
+    let text = format!("The key material is not one that was imported into {arn} before.");
+    Error::new(ErrorCode::IncorrectKeyMaterialException, text)
 }
 
 pub fn material_not_found(id: impl Display, arn: impl Display) -> Error {

@@ -6,7 +6,7 @@ use keystead_crypto::material::{KeyMaterial, MaterialError};
 use keystead_region::materials::KeyAttributes;
 use keystead_state::Key;
 use keystead_state::proto::{self, ImportIntent, Reason};
-use keystead_types::{KeySpec, MaterialId, UnixMillis};
+use keystead_types::{KeySpec, MaterialId, Origin, UnixMillis};
 
 use super::{
     Call, DeferredResult, Failure, Operation, Outcome, Parameters, Plan, Rules, Service, StateRule,
@@ -50,6 +50,10 @@ impl Operation for ImportKeyMaterial {
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        // The check of the key's state refuses such a key, whatever the other members say.
+        if call.key(0)?.origin != Origin::External {
+            return Ok(());
+        }
         let (now, expires) = (call.now(), require_valid(&self.expires)?);
         if expires.is_some_and(|time| time <= now || time > now.plus(MAX_VALIDITY_MS)) {
             return Err(messages::valid_to_out_of_range());
@@ -87,8 +91,10 @@ impl Operation for ImportKeyMaterial {
         let token_expires_ms = token.expires.0;
         let material = unwrap_material(call, key, token, input).await?;
         let id = material.id(&key.id, key.spec).map_err(|_| messages::internal())?;
-        if input.key_material_id.as_ref().is_some_and(|named| *named != id.to_string()) {
-            return Err(messages::incorrect_key_material().into());
+        if let Some(named) =
+            input.key_material_id.as_ref().filter(|named| **named != id.to_string())
+        {
+            return Err(messages::unexpected_key_material(named).into());
         }
         let Key { account, spec, usage, origin, .. } = **key;
         let of = KeyAttributes { account, id: key.id, spec, usage, origin };
@@ -188,11 +194,21 @@ async fn unwrap_material(
 }
 
 fn rejection_error(call: &Call<'_>, key: &Key, id: MaterialId, reason: Reason) -> Error {
-    if reason != Reason::MaterialPendingRotation {
-        return propose::rejection_error(call, reason);
+    let latest = call.region.view().key_as_of(&key.id, call.now());
+    let key = latest.as_deref().unwrap_or(key);
+    match reason {
+        Reason::MaterialPendingRotation => {
+            let pending = key.pending_material().map(|material| material.id.to_string());
+            messages::material_pending_rotation(id, key.id, pending.unwrap_or_default())
+        }
+        Reason::MaterialMismatch if key.materials.iter().any(|known| known.id == id) => {
+            messages::material_not_new(id, call.key_arn(key))
+        }
+        // Only the material of a symmetric key has a public id.
+        Reason::MaterialMismatch => match (&key.materials[..], key.spec) {
+            ([only], KeySpec::SymmetricDefault) => messages::unexpected_key_material(only.id),
+            _ => messages::material_not_imported_before(call.key_arn(key)),
+        },
+        _ => propose::rejection_error(call, reason),
     }
-    let view = call.region.view();
-    let pending = view.key(&key.id).and_then(|key| key.pending_material());
-    let pending = pending.map(|material| material.id.to_string()).unwrap_or_default();
-    messages::material_pending_rotation(id, key.id, pending)
 }
