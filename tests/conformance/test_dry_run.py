@@ -199,7 +199,7 @@ class TestFailures:
         body, _ = ROWS["Decapsulate"].input(own)
         body["SharedSecretCiphertextBlob"] = encoded(b"x" * 1087)
         answer = wire.call(own, "Decapsulate", body | DRY)
-        assert said(answer) == ("InvalidCiphertextException", "")
+        assert answer.code == "InvalidCiphertextException" and "got 1087 bytes" in answer.message
 
 
 def decrypt(key):

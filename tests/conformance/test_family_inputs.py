@@ -352,7 +352,9 @@ class TestEncapsulation:
         length = ENCAPSULATIONS[spec]
         for wrong in {1, 768, 1088, 1568, length - 1, length + 1, 6144} - {length}:
             body = key | {"SharedSecretCiphertextBlob": b"x" * wrong}
-            call.refused(BAD_BLOB, "", "Decapsulate", **body)
+            said = f"SharedSecretCiphertextBlob length mismatch for {spec} KeySpec: "
+            said += f"expected {length} bytes, got {wrong} bytes."
+            call.refused(BAD_BLOB, said, "Decapsulate", **body)
 
     def test_a_tampered_one_gives_another_secret(self, call, keys, key, spec):
         """The same one each time: whoever tampers learns nothing."""

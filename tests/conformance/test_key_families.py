@@ -50,7 +50,7 @@ def expected(key, operation, algorithm, message_type):
     if algorithm not in ALGORITHMS[spec, usage]:
         return BAD_USAGE, f"Algorithm {algorithm} is incompatible with key spec {spec}."
     if message_type and message_type not in MESSAGES[algorithm]:
-        return INVALID, f"Algorithm {algorithm} does not take messages of type {message_type}."
+        return INVALID, f"Message type {message_type} is incompatible with algorithm {algorithm}."
     return "OK", ""
 
 

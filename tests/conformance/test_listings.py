@@ -157,7 +157,8 @@ def test_characters_of_tags(kms, keys):
 
 
 def test_names_of_aliases(kms, keys, mark):
-    with refused("NotAuthorizedException", 'The prefix "alias/aws/" is reserved.'):
+    said = "The alias name for a customer managed CMK cannot begin with alias/aws/."
+    with refused("NotAuthorizedException", said):
         kms.create_alias(AliasName="alias/aws/own", TargetKeyId=keys[0])
     with refused("InvalidAliasNameException", "Invalid alias name 'alias/a:b'"):
         kms.create_alias(AliasName="alias/a:b", TargetKeyId=keys[0])

@@ -314,7 +314,8 @@ def test_its_names_are_nobodys(root, managed):
             lambda name=name: root.update_alias(AliasName=name, TargetKeyId=key),
             lambda name=name: root.delete_alias(AliasName=name),
         ):
-            with refused("NotAuthorizedException", 'The prefix "alias/aws/" is reserved.'):
+            said = "The alias name for a customer managed CMK cannot begin with alias/aws/."
+            with refused("NotAuthorizedException", said):
                 change()
     assert names(root) == before
 

@@ -132,7 +132,8 @@ def refused(error):
     assert UUID.fullmatch(info.metadata["request_id"])
     text = error.details()
     assert text, info.reason
-    if info.reason in WITHOUT_TEXT or text in ONLY_CODES:
+    # Only Decapsulate says why a ciphertext is invalid.
+    if (info.reason in WITHOUT_TEXT and "length mismatch" not in text) or text in ONLY_CODES:
         text = ""
     if text in NO_TOKENS:
         text = "The security token included in the request is invalid."

@@ -80,6 +80,9 @@ impl<'a> Target<'a> {
                     .map_err(|_| Error::without_message(ErrorCode::InvalidCiphertextException))?;
                 Ok(Self::new(TargetName::Ciphertext(parsed.key_id()), action))
             }
+            (None, None) if member == "keyId" => {
+                Err(Error::new(ErrorCode::ValidationException, "KeyId must not be null"))
+            }
             (None, None) => Err(messages::missing_required_field(member)),
         }
     }

@@ -223,7 +223,7 @@ pub fn invalid_alias_name(name: impl Display) -> Error {
 }
 
 pub fn alias_reserved() -> Error {
-    let text = "The prefix \"alias/aws/\" is reserved.";
+    let text = "The alias name for a customer managed CMK cannot begin with alias/aws/.";
     Error::new(ErrorCode::NotAuthorizedException, text)
 }
 
@@ -281,7 +281,7 @@ pub fn algorithm_incompatible(algorithm: impl Display, spec: impl Display) -> Er
 }
 
 pub fn message_type_not_supported(algorithm: impl Display, message_type: impl Display) -> Error {
-    let text = format!("Algorithm {algorithm} does not take messages of type {message_type}.");
+    let text = format!("Message type {message_type} is incompatible with algorithm {algorithm}.");
     Error::new(ErrorCode::ValidationException, text)
 }
 

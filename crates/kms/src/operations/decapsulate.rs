@@ -2,8 +2,8 @@
 //! yields a wrong secret instead of an error (FIPS 203, implicit rejection).
 
 use bytes::Bytes;
-use keystead_api::kms;
-use keystead_crypto::spec::Spec;
+use keystead_api::{Error, ErrorCode, kms};
+use keystead_crypto::spec::{self, Spec};
 use keystead_types::{EncapsulationAlgorithm, KeyUsage};
 
 use super::key_material::{self, parse_enum, supported_algorithm};
@@ -32,6 +32,17 @@ impl Operation for Decapsulate {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let algorithm = supported_algorithm(key, &self.algorithm, Spec::encapsulation)?;
+        let len = input.shared_secret_ciphertext_blob().len();
+        let expected =
+            spec::lookup(key.spec).encapsulation(algorithm).map(|one| one.ciphertext_len);
+        if let Some(expected) = expected.filter(|expected| *expected != len) {
+            let text = format!(
+                "SharedSecretCiphertextBlob length mismatch for {} KeySpec: expected {expected} \
+                 bytes, got {len} bytes.",
+                key.spec
+            );
+            return Err(Error::new(ErrorCode::InvalidCiphertextException, text).into());
+        }
         let secret = key_material::current_material(call, key)?
             .decapsulate(algorithm, input.shared_secret_ciphertext_blob())
             .map_err(key_material::to_api_error)?;

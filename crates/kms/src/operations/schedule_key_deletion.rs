@@ -36,7 +36,7 @@ impl Operation for ScheduleKeyDeletion {
         if WINDOW_DAYS_RANGE.contains(&window_days(input)) {
             return Ok(());
         }
-        let text = "PendingWindowInDays must be between 7 and 30 (inclusive).";
+        let text = "PendingWindowInDays must be between 7 and 30";
         Err(Error::new(ErrorCode::ValidationException, text))
     }
 
