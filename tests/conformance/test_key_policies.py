@@ -254,7 +254,7 @@ class TestMalformed:
         assert "at 'policy' failed to satisfy" in caught.value.response["Error"]["Message"]
 
     def test_another_name(self, kms, key):
-        with refused("NotFoundException"):
+        with refused("ValidationException", "Invalid policy name"):
             kms.put_key_policy(KeyId=key["KeyId"], PolicyName="other", Policy=text_of(policy()))
 
 

@@ -95,7 +95,7 @@ class TestReadOnlyParts:
 
     @pytest.mark.parametrize("name", ["AWS_RAM", "other"])
     def test_there_is_no_other_policy(self, kms, key, name):
-        with refused("NotFoundException"):
+        with refused("ValidationException"):
             kms.get_key_policy(KeyId=key["KeyId"], PolicyName=name)
 
     def test_policy_names(self, kms, key):

@@ -39,9 +39,6 @@ impl Operation for GetKeyPolicy {
 pub(super) fn check_policy_name(name: Option<&str>) -> Result<(), Error> {
     match name {
         None | Some(DEFAULT_POLICY_NAME) => Ok(()),
-        Some(name) => {
-            let text = format!("No such policy exists: {name}");
-            Err(Error::new(ErrorCode::NotFoundException, text))
-        }
+        Some(_) => Err(Error::new(ErrorCode::ValidationException, "Invalid policy name")),
     }
 }
