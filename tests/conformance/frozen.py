@@ -71,13 +71,21 @@ class Found:
         for question in filter(concerns, self.expected["answers"]):
             asked = self.client(question["caller"], question["service"])
             found = without_aws(answers.ask(asked, question["operation"], question["members"]))
-            if not has(found, without_aws(question["answer"])):
+            if not has(found, without_aws(corrected(question))):
                 wrong.append(f"{question}, and now {found}")
         assert not wrong, "\n\n".join([f"{len(wrong)} answers differ", *wrong[:SHOWN]])
         if published := self.expected.get("published"):
             assert has(answers.published(self.server.endpoint, self.expected["account"]), published)
         if role := self.expected.get("used_role"):
             assert has(self.client(service="iam").get_role(RoleName=role["RoleName"])["Role"], role)
+
+
+def corrected(question):
+    """The release's answer. Up to 0.3.0, GetKeyLastUsage had the ARN where AWS has the key id."""
+    answer = question["answer"]
+    if question["operation"] == "get_key_last_usage" and "KeyId" in answer:
+        return answer | {"KeyId": answer["KeyId"].rpartition("/")[2]}
+    return answer
 
 
 def without_aws(answer):

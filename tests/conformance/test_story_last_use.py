@@ -107,7 +107,7 @@ class TestWhatCounts:
         reply = server.call("GetKeyLastUsage", {"KeyId": key["Arn"]})
         created = key["CreationDate"].timestamp()
         assert reply.body == {
-            "KeyId": key["Arn"],
+            "KeyId": key["KeyId"],
             "KeyLastUsage": {},
             "KeyCreationDate": pytest.approx(created),
             "TrackingStartDate": pytest.approx(created),

@@ -24,7 +24,7 @@ impl Operation for GetKeyLastUsage {
         // A new Region has no tracking start date until a node first reports key usage.
         let known_since = call.view.usage_tracked_since().unwrap_or(call.arrival_time());
         Ok(kms::GetKeyLastUsageResponse {
-            key_id: Some(call.key_arn(key).to_string()),
+            key_id: Some(key.id.to_string()),
             // AWS returns an empty object for a key that was never used.
             key_last_usage: Some(
                 call.last_use(key).as_ref().map(to_last_usage_data).unwrap_or_default(),
