@@ -294,8 +294,11 @@ class TestOtherKeys:
         refusing = {
             "EnableKeyRotation": kms.enable_key_rotation,
             "DisableKeyRotation": kms.disable_key_rotation,
-            "ListKeyRotations": kms.list_key_rotations,
+            "ListKeyRotations": lambda **key: kms.list_key_rotations(
+                **key, IncludeKeyMaterial="ALL_KEY_MATERIAL"
+            ),
         }
+        assert kms.list_key_rotations(KeyId=other["KeyId"])["Rotations"] == []
         what = f"{other['Arn']} key spec is {other['KeySpec']}"
         for operation, call in refusing.items():
             said = f"{what} which is not valid for {operation}."

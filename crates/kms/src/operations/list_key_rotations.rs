@@ -25,8 +25,9 @@ impl Operation for ListKeyRotations {
         let include = input.include_key_material.map(|_| input.include_key_material().as_text());
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string()), include]);
         let start = page_start(key, list.decode_marker(input.marker.as_deref())?)?;
-        // Skip the check for a key in a custom key store, which gets an empty list, not an error.
-        if key.backing_key.is_none() {
+        // A key that cannot rotate has an empty list. As AWS documents, only a symmetric key
+        // takes `IncludeKeyMaterial`.
+        if key.backing_key.is_none() && input.include_key_material.is_some() {
             rotation_checks::check_rotatable(call, Self::NAME)?;
         }
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
