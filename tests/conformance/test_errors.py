@@ -346,3 +346,10 @@ class TestTags:
                 KeyId=key["KeyId"],
                 Tags=[{"TagKey": "a", "TagValue": "b"}, {"TagKey": "c"}],
             )
+
+
+def test_the_usage_of_a_key_is_checked_before_its_state(kms):
+    key = kms.create_key()["KeyMetadata"]["KeyId"]
+    kms.disable_key(KeyId=key)
+    with refused("InvalidKeyUsageException"):
+        kms.sign(KeyId=key, Message=b"x", SigningAlgorithm="ECDSA_SHA_256")

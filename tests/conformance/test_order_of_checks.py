@@ -1,5 +1,5 @@
 """Which of two reasons to refuse a request is told, with keys of every usage and over both wires:
-first the state of the key, then its usage, then the algorithm and what it needs."""
+first the usage of the key, then its state, then the algorithm and what it needs."""
 
 import pytest
 from expect import ABSENT_ID, no_such_key
@@ -48,14 +48,17 @@ def idle(own):
 
 
 @pytest.mark.parametrize("state", STATES)
-class TestStateFirst:
+class TestState:
     @each_usage
     @pytest.mark.parametrize("operation", USES)
-    def test_before_usage_and_algorithm(self, call, keys, idle, usage, state, operation):
+    def test_between_usage_and_algorithm(self, call, keys, idle, usage, state, operation):
         key, enum = idle(usage, state), USES[operation][2]
         body = Case(call, keys, key, operation, NOBODYS.get(enum), "RAW").members()
         code, text = STATES[state]
         name = operation.partition(" ")[0]
+        if usage != USES[operation][0]:
+            code = "InvalidKeyUsageException"
+            text = f"{{arn}} key usage is {usage} which is not valid for {name}."
         call.refused(code, text.format(arn=key.arn), name, **body)
         call.refused(code, text.format(arn=key.arn), name, **body, DryRun=True)
 

@@ -7,6 +7,7 @@ import itertools
 import grpc
 import pytest
 from expect import ANY, alias_arn
+from families_requests import USES
 from families import enumeration
 from key_stores import Store
 from shapes import OPERATIONS
@@ -149,7 +150,11 @@ def test_unavailable(store_node, generated):
             prepared.append((wire, operation, touch, key, body))
         store.disconnect()
         for wire, operation, touch, key, body in prepared:
-            check(wire.call(own, operation, body), touch, "Unavailable", key, body)
+            answer = wire.call(own, operation, body)
+            if operation in USES and USES[operation][0] != "ENCRYPT_DECRYPT":
+                assert answer.code == "InvalidKeyUsageException", operation
+            else:
+                check(answer, touch, "Unavailable", key, body)
 
 
 def test_deleted(clock_node, clock, generated):

@@ -86,7 +86,7 @@ impl Kms {
 ///
 /// ```text
 /// validate, parse ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
-///   ─ key state, usage, algorithm ─ approved? ─ dry run? ─ execute
+///   ─ key usage, state, algorithm ─ approved? ─ dry run? ─ execute
 /// ```
 struct KmsHandler<'a, O: Operation, F> {
     kms: &'a Kms,

@@ -177,14 +177,13 @@ async fn create_missing_managed_keys(
     Ok(())
 }
 
-/// Checks the state and then the usage of every key that the operation uses.
+/// Checks the usage and then the state of every key that the operation uses.
 pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
     if rules.state_rule != StateRule::Any {
         wait_for_peer_sync(call, rules).await?;
     }
     for key in call.keys() {
         let arn = call.key_arn(key);
-        key_state::check(rules.state_rule, key.origin, key.state, &arn)?;
         if rules.required_usage.is_some_and(|usage| usage != key.usage) {
             return Err(messages::usage_not_valid_for_operation(
                 &arn,
@@ -193,6 +192,7 @@ pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
             )
             .into());
         }
+        key_state::check(rules.state_rule, key.origin, key.state, &arn)?;
     }
     Ok(())
 }
