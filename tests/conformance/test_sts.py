@@ -321,7 +321,6 @@ class TestAssumeRole:
             {"ExternalId": "x"},
             {"SourceIdentity": "a b"},
             {"PolicyArns": [{"arn": f"arn:aws:iam::{ACCOUNT}:policy/nothing-there"}]},
-            {"Tags": [{"Key": "a", "Value": "1"}, {"Key": "A", "Value": "2"}]},
             {"Tags": [{"Key": str(n), "Value": ""} for n in range(51)]},
             {"TransitiveTagKeys": ["none"]},
         ],
@@ -331,6 +330,12 @@ class TestAssumeRole:
         asked = {"RoleArn": role["Arn"], "RoleSessionName": "session-1"} | more
         with refused("ValidationError"):
             sts.assume_role(**asked)
+
+    def test_a_tag_key_twice(self, node, sts):
+        role = new_role(node, document=trust(actions="sts:*"))
+        tags = [{"Key": "a", "Value": "1"}, {"Key": "A", "Value": "2"}]
+        with refused("InvalidParameterValue"):
+            sts.assume_role(RoleArn=role["Arn"], RoleSessionName="session-1", Tags=tags)
 
     def test_eleven_managed_policies(self, node, sts):
         arns = [{"arn": f"arn:aws:iam::{ACCOUNT}:policy/p{n}"} for n in range(11)]

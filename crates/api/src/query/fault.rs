@@ -136,6 +136,7 @@ fault_codes! {
     RequestEntityTooLarge = 413, "The request is too large.";
     ServiceUnavailable = 503, "The service is not ready.";
     SignatureDoesNotMatch = 403, "The signature is wrong.";
+    InvalidParameterValue = 400, "A parameter has an invalid value.";
     UnsupportedOperation = 400, "The action needs an AWS feature that Keystead lacks.";
     Throttling = 400, "Too many requests.";
     ValidationError = 400, "The request violates constraints.";

@@ -162,7 +162,7 @@ pub fn reserved_tag() -> Fault {
 }
 
 pub fn reserved_session_tag() -> Fault {
-    Fault::new(duplicate_session_tags().code(), "Tag keys that start with 'aws:' are reserved.")
+    Fault::new(FaultCode::ValidationError, "Tag keys that start with 'aws:' are reserved.")
 }
 
 /// The request parameter called `member`, such as `userName`, holds an invalid name.
@@ -271,7 +271,7 @@ pub fn chained_session_too_long() -> Fault {
 
 pub fn duplicate_session_tags() -> Fault {
     let text = "Duplicate tag keys found. Please note that Tag keys are case insensitive.";
-    Fault::new(FaultCode::ValidationError, text)
+    Fault::new(FaultCode::InvalidParameterValue, text)
 }
 
 pub fn transitive_tag_absent() -> Fault {
