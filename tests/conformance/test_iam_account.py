@@ -300,3 +300,9 @@ def test_tags_of_policies_may_differ_in_case(iam):
     iam.create_user(UserName=name, Tags=tags)
     iam.tag_user(UserName=name, Tags=[{"Key": "costcenter", "Value": "2"}])
     assert iam.list_user_tags(UserName=name)["Tags"] == [{"Key": "costcenter", "Value": "2"}]
+
+
+def test_a_tag_value_cannot_have_the_reserved_prefix(node):
+    user = new_user(node, allow("iam:TagUser"))
+    with refused("InvalidInput", "Tag values that start with 'aws:' are reserved."):
+        user.client("iam").tag_user(UserName=user.name, Tags=[{"Key": "a", "Value": "aws:x"}])

@@ -161,6 +161,10 @@ pub fn reserved_tag() -> Fault {
     invalid_input("Tag keys that start with 'aws:' are reserved.")
 }
 
+pub fn reserved_tag_value() -> Fault {
+    invalid_input("Tag values that start with 'aws:' are reserved.")
+}
+
 pub fn reserved_session_tag() -> Fault {
     Fault::new(FaultCode::ValidationError, "Tag keys that start with 'aws:' are reserved.")
 }

@@ -147,9 +147,12 @@ pub(super) fn validated_tag_map(
     case: CaseSensitivity,
 ) -> Result<BTreeMap<String, String>, Fault> {
     let reserved =
-        |tag: &Tag| tag.key().get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
-    if tags.iter().any(reserved) {
+        |text: &str| text.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
+    if tags.iter().map(Tag::key).any(reserved) {
         return Err(messages::reserved_tag());
+    }
+    if tags.iter().map(Tag::value).any(reserved) {
+        return Err(messages::reserved_tag_value());
     }
     let names: BTreeSet<_> = tags.iter().map(|tag| normalise_tag_key(tag.key(), case)).collect();
     if names.len() < tags.len() {
