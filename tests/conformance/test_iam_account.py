@@ -306,3 +306,25 @@ def test_a_tag_value_cannot_have_the_reserved_prefix(node):
     user = new_user(node, allow("iam:TagUser"))
     with refused("InvalidInput", "Tag values that start with 'aws:' are reserved."):
         user.client("iam").tag_user(UserName=user.name, Tags=[{"Key": "a", "Value": "aws:x"}])
+
+
+def test_an_account_knows_its_temporary_keys(node):
+    own, other = (
+        new_user(node, allow("sts:GetAccessKeyInfo"), account=account).client("sts")
+        for account in (ACCOUNT, OTHER_ACCOUNT)
+    )
+    key = own.get_session_token()["Credentials"]["AccessKeyId"]
+    assert own.get_access_key_info(AccessKeyId=key)["Account"] == ACCOUNT
+    for sts, unknown in (other, key), (own, key[:-1]), (own, "ASIA" + "A" * 16):
+        with refused("NoSuchEntity", status=404):
+            sts.get_access_key_info(AccessKeyId=unknown)
+
+
+def test_the_key_of_a_roles_session_is_of_the_roles_account(node):
+    guest = new_user(node, allow("sts:*"), account=OTHER_ACCOUNT)
+    trust = {"Effect": "Allow", "Principal": {"AWS": guest.arn}, "Action": "sts:AssumeRole"}
+    document = text_of(policy(trust))
+    role = node.client("iam").create_role(RoleName=guest.name, AssumeRolePolicyDocument=document)
+    session = guest.client("sts").assume_role(RoleArn=role["Role"]["Arn"], RoleSessionName="guest")
+    key = session["Credentials"]["AccessKeyId"]
+    assert node.client("sts").get_access_key_info(AccessKeyId=key)["Account"] == ACCOUNT

@@ -171,7 +171,7 @@ impl<'a> SessionBuilder<'a> {
         seconds: u64,
     ) -> Result<Session, Fault> {
         Ok(Session {
-            id: self.region.random_id().map_err(Fault::from)?,
+            id: crate::sessions::new_session_id(self.region, self.account).map_err(Fault::from)?,
             account: self.account,
             holder,
             source_access_key: self.source_access_key,

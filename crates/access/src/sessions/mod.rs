@@ -5,6 +5,7 @@
 //! checks in its View that the session is still valid.
 
 mod encoding;
+mod id;
 mod token;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use keystead_types::{
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
+pub use id::{is_temporary_key_of, new_session_id};
 pub(crate) use token::decrypt_cached;
 pub use token::{MAX_PACKED_POLICY_BYTES, MAX_TOKEN_LEN, PADDING, decrypt, issue_credentials};
 

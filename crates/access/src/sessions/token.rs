@@ -102,15 +102,6 @@ fn derive_secret_access_key(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizin
 }
 
 impl Session {
-    /// Derives the access key id from the session id.
-    pub fn access_key_id(&self) -> AccessKeyId {
-        const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-        let mut id = *b"ASIA................";
-        id[4..].copy_from_slice(&self.id.map(|byte| ALPHABET[usize::from(byte & 31)]));
-        let id = std::str::from_utf8(&id).ok().and_then(|id| id.parse().ok());
-        id.expect("letters and digits are an access key id")
-    }
-
     /// Returns the encoded size of the policies and tags, or `None` if they cannot be encoded.
     /// [`MAX_PACKED_POLICY_BYTES`] is the limit for this size.
     pub fn packed_policy_len(&self) -> Option<usize> {

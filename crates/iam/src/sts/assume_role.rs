@@ -138,9 +138,8 @@ impl AssumeRoleCall<'_> {
         let (holder, principal) = holder_and_principal(role, self.request)?;
         let seconds = self.session_seconds(role)?;
         let from = self.call.caller.session.as_ref();
-        let beginning = begin_session(self.call);
+        let beginning = SessionBuilder { account: role.account, ..begin_session(self.call) };
         let session = Session {
-            account: role.account,
             chained: self.call.caller.principal.role_id().is_some(),
             source_identity: self.source_identity.clone(),
             // Inherit the OIDC identity, so that deleting its provider revokes this session too.

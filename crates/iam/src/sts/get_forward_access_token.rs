@@ -183,7 +183,8 @@ fn forwarded_session(
             return Err(messages::invalid_forwarded_request(why));
         }
         Some(session) => {
-            let id = call.region.random_id().map_err(Fault::from)?;
+            let id = keystead_access::sessions::new_session_id(call.region, session.account)
+                .map_err(Fault::from)?;
             Session { id, ..session.clone() }
         }
         None => {

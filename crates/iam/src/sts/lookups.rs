@@ -1,5 +1,6 @@
 //! GetAccessKeyInfo and DecodeAuthorizationMessage.
 
+use keystead_access::sessions::is_temporary_key_of;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
@@ -22,8 +23,12 @@ impl Operation for sts::GetAccessKeyInfoRequest {
         authorise_on_named_entity(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();
         let credential = id.parse().ok().and_then(|id| call.view.access_key(&id));
-        let own = credential.filter(|key| key.account == call.caller.principal.account());
-        let account = own.ok_or_else(|| messages::access_key_not_found(id))?.account;
+        let account = call.caller.principal.account();
+        if !credential
+            .map_or_else(|| is_temporary_key_of(id, account), |key| key.account == account)
+        {
+            return Err(messages::access_key_not_found(id));
+        }
         Ok(Self::Output { account: Some(account.to_string()) })
     }
 }
