@@ -25,6 +25,9 @@ const COMMAND_PROXY: u8 = 1;
 /// Values of the family/transport byte: TCP over IPv4 and over IPv6.
 const TCP4: u8 = 0x11;
 const TCP6: u8 = 0x21;
+/// `AF_UNIX` and `DGRAM`. The specification has receivers reject greater values.
+const LAST_FAMILY: u8 = 3;
+const LAST_TRANSPORT: u8 = 2;
 
 /// Reads exactly one header and returns the client's IP address. Returns `None` for the proxy's own
 /// connections, and for protocols other than TCP over IP.
@@ -56,6 +59,7 @@ pub(super) async fn read_header(
         }
         (_, TCP6) => source_address(&addresses, 36)
             .map(|bytes| Some(IpAddr::from(Ipv6Addr::from_octets(bytes)).to_canonical())),
+        _ if family >> 4 > LAST_FAMILY || family & 0xF > LAST_TRANSPORT => Err(malformed()),
         _ => Ok(None),
     }
 }
@@ -150,6 +154,8 @@ mod tests {
             header(0x11, TCP4, &[0; 12]),
             header(0x31, TCP4, &[0; 12]),
             header(0x22, TCP4, &[0; 12]),
+            header(0x21, 0x41, &[0; 12]),
+            header(0x21, 0x13, &[0; 12]),
             header(0x21, TCP4, &[0; 11]),
             header(0x21, TCP6, &[0; 35]),
             header(0x21, TCP4, &vec![0; MAX_VARIABLE_LEN + 1]),
