@@ -1,5 +1,6 @@
 """`keystead encrypt` and `decrypt`, alone and with the AWS Encryption SDK for Python."""
 
+import base64
 import os
 import pty
 import random
@@ -11,6 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 import aws_encryption_sdk
 import botocore.session
 import pytest
+from aws_cryptographic_material_providers.mpl import AwsCryptographicMaterialProviders, models
+from aws_cryptographic_material_providers.mpl.config import MaterialProvidersConfig
 from aws_encryption_sdk import Algorithm, CommitmentPolicy
 from commands import Shell
 from node import OTHER_REGION, REGION, binary
@@ -171,3 +174,17 @@ def test_a_full_device(shell, key):
 
 def test_key_encrypt_points_here(shell, key):
     assert "keystead encrypt" in shell.error("key", "encrypt", key["KeyId"], stdin=bytes(4097))
+
+
+@pytest.mark.parametrize("out", ["/dev/stdout >>", "/dev/stdout --force >>", "/dev/fd/3 --force 3>>"])
+def test_an_open_descriptor_is_appended_to(shell, node, key, out):
+    def decrypt_into(name):
+        command = ["sh", "-c", f'"$0" decrypt report.encrypted -o {out}{name}', binary()]
+        return subprocess.run(command, cwd=shell.folder, env=node.exports, check=False).returncode
+
+    shell.output("encrypt", "--key", key["KeyId"], "report")
+    assert decrypt_into("report") == 0
+    before = shell.files()
+    assert before["report"] == b"secretsecret"
+    assert decrypt_into("report.encrypted") != 0
+    assert shell.files() == before

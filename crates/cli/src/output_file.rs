@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -12,6 +12,8 @@ use tempfile::{Builder, NamedTempFile, TempPath};
 
 const OWN_FILES: &str = "/proc/self/fd";
 const HIDDEN_PREFIX: &str = ".keystead-";
+/// Linux follows no more symbolic links in a row.
+const MAX_LINKS: usize = 40;
 
 pub struct OutputFile {
     file: File,
@@ -29,7 +31,8 @@ struct Target {
 impl OutputFile {
     /// Begins a file with mode 0600, or takes standard output.
     pub fn create(path: Option<&Path>, may_replace: bool) -> Result<Self> {
-        let Some(path) = path else {
+        let descriptor = path.and_then(descriptor_of);
+        let Some(path) = path.filter(|_| descriptor != Some(io::stdout().as_raw_fd())) else {
             return Ok(Self {
                 file: io::stdout().as_fd().try_clone_to_owned()?.into(),
                 target: None,
@@ -38,8 +41,8 @@ impl OutputFile {
         let failed = || format!("write {}", path.display());
         match fs::metadata(path) {
             Ok(about) if about.is_dir() => bail!("{} is a directory", path.display()),
-            Ok(about) if is_stream(&about) => {
-                let file = OpenOptions::new().write(true).open(path).with_context(failed)?;
+            Ok(about) if is_stream(&about) || descriptor.is_some() => {
+                let file = OpenOptions::new().append(true).open(path).with_context(failed)?;
                 return Ok(Self { file, target: None });
             }
             Ok(about) if !about.is_file() => bail!("{} is not a regular file", path.display()),
@@ -109,6 +112,16 @@ impl Target {
         // A user may be allowed to write into a folder, but not to open it.
         File::open(folder).map_or(Ok(()), |folder| folder.sync_all())
     }
+}
+
+/// Returns the descriptor for which a path such as `/dev/stdout` stands. Its file may have content
+/// that the shell appends to, so it is never replaced.
+pub fn descriptor_of(path: &Path) -> Option<RawFd> {
+    let own_files = fs::canonicalize(OWN_FILES).ok()?;
+    let follow = |link: &PathBuf| Some(folder_of(link).join(fs::read_link(link).ok()?));
+    let mut links = std::iter::successors(std::path::absolute(path).ok(), follow).take(MAX_LINKS);
+    let is_own = |link: &PathBuf| fs::canonicalize(folder_of(link)).is_ok_and(|at| at == own_files);
+    links.find(is_own)?.file_name()?.to_str()?.parse().ok()
 }
 
 fn create_unnamed(folder: &Path) -> Option<File> {

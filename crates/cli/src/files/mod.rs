@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 use crate::arguments::parse_pair;
 use crate::input_file::{self, named};
 use crate::output::escape_controls;
-use crate::output_file::OutputFile;
+use crate::output_file::{OutputFile, descriptor_of};
 use crate::secret::eprint_line;
 use crate::signals;
 
@@ -125,8 +125,8 @@ fn output_path(
         None => named(input).map(beside),
     };
     // A named output may replace the input, because it appears only at the end.
-    if path.is_none() {
-        input_file::ensure_is_not_output(input, None)?;
+    if path.as_deref().is_none_or(|path| descriptor_of(path).is_some()) {
+        input_file::ensure_is_not_output(input, path.as_deref())?;
     }
     Ok(path)
 }
@@ -148,7 +148,7 @@ async fn write(
         done = work(writer) => done,
         () = interrupted => bail!("interrupted"),
     };
-    let Some(path) = path else { return done };
+    let Some(path) = path.filter(|path| descriptor_of(path).is_none()) else { return done };
     let name = escape_controls(&path.to_string_lossy());
     done.with_context(|| format!("{name} was not written"))?;
     output.finish()?;
