@@ -188,3 +188,36 @@ def test_an_open_descriptor_is_appended_to(shell, node, key, out):
     assert before["report"] == b"secretsecret"
     assert decrypt_into("report.encrypted") != 0
     assert shell.files() == before
+
+
+@pytest.fixture
+def library():
+    return AwsCryptographicMaterialProviders(MaterialProvidersConfig())
+
+
+@pytest.mark.parametrize("suite", SUITES)
+def test_required_pairs_that_are_not_in_the_file(shell, kms, key, library, suite):
+    keyring = library.create_aws_kms_keyring(
+        models.CreateAwsKmsKeyringInput(kms_key_id=key["Arn"], kms_client=kms)
+    )
+    default = library.create_default_cryptographic_materials_manager(
+        models.CreateDefaultCryptographicMaterialsManagerInput(keyring=keyring)
+    )
+    manager = library.create_required_encryption_context_cmm(
+        models.CreateRequiredEncryptionContextCMMInput(
+            required_encryption_context_keys=["tenant", "büro"], underlying_cmm=default
+        )
+    )
+    theirs, _ = aws_encryption_sdk.EncryptionSDKClient().encrypt(
+        source=b"secret",
+        materials_manager=manager,
+        algorithm=SUITES[suite][1],
+        encryption_context={"tenant": "a", "büro": "1", "stored": "x"},
+    )
+    assert b"tenant" not in theirs
+    right = ["--context=tenant=a", "--context=büro=1"]
+    assert shell.output("decrypt", *right, stdin=theirs) == b"secret"
+    assert shell.output("decrypt", *right, "--context=stored=x", stdin=theirs) == b"secret"
+    assert "--context" in shell.error("decrypt", stdin=theirs)
+    for wrong in right[:1], [right[0], "--context=büro=2"], [*right, "--context=a=1"]:
+        assert "does not have" in shell.error("decrypt", *wrong, stdin=theirs)

@@ -35,6 +35,16 @@ impl<R: Read> Decryptor<R> {
         Ok(Self { header, header_bytes, input: Input { reader: input, signed } })
     }
 
+    /// Adds pairs of the encryption context that the writer required, and left out of the header.
+    /// The header's tag covers them, so the message decrypts only with exactly those pairs.
+    pub fn with_required_pairs(mut self, pairs: EncryptionContext) -> Result<Self, Error> {
+        self.header_bytes.extend(header::encode_context(&pairs)?);
+        for (name, value) in pairs {
+            self.header.context.entry(name).or_insert(value);
+        }
+        Ok(self)
+    }
+
     pub fn context(&self) -> &EncryptionContext {
         &self.header.context
     }

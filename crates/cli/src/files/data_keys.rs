@@ -96,7 +96,10 @@ fn describe(key: &str, error: &anyhow::Error) -> String {
             format!("the endpoint does not serve the Region of {key}, or the file is damaged")
         }
         Some("InvalidCiphertextException" | "IncorrectKeyException") => {
-            format!("the file is damaged, or another service encrypted it for {key}")
+            format!(
+                "the file is damaged, needs pairs that --context must give, or another service \
+                 encrypted it for {key}"
+            )
         }
         _ if error.to_string().contains(key) => "cannot use the file's key".to_owned(),
         _ => format!("cannot use {key}"),

@@ -7,9 +7,9 @@ use std::fs::File;
 use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
-use keystead_aws_client::Client;
+use keystead_aws_client::{Client, error_code};
 use keystead_esdk::{Decryptor, EncryptionContext, Encryptor};
 use tokio::task::spawn_blocking;
 
@@ -101,17 +101,32 @@ pub async fn decrypt(arguments: DecryptArguments) -> Result<()> {
     let (input, required) = (input_file::open(file.as_deref())?, to_context(context)?);
     let work = async |output| {
         let decryptor = spawn_blocking(|| Decryptor::open(input)).await??;
-        for (name, value) in &required {
-            let has_pair = decryptor.context().get(name) == Some(value);
-            ensure!(has_pair, "the file's encryption context does not have {name}={value}");
+        let (stored, absent): (EncryptionContext, _) =
+            required.into_iter().partition(|(name, _)| decryptor.context().contains_key(name));
+        if let Some(other) =
+            stored.iter().find(|(name, value)| decryptor.context()[*name] != **value)
+        {
+            bail!(lacks(other));
         }
+        let first_absent = absent.first_key_value().map(lacks);
+        let decryptor = decryptor.with_required_pairs(absent)?;
         let client = Client::from_environment(common.endpoint_url.as_deref()).await?;
         let data_key =
             data_keys::decrypt(&client, decryptor.data_keys(), decryptor.context(), &keys);
-        let data_key = data_key.await?;
+        let data_key =
+            data_key.await.map_err(|error| match (error_code(&error), first_absent) {
+                (Some("InvalidCiphertextException"), Some(lacks)) => {
+                    anyhow!("{lacks}, or the file needs further pairs, or it is damaged")
+                }
+                _ => error,
+            })?;
         Ok(spawn_blocking(move || decryptor.decrypt(data_key.expose(), output)).await??)
     };
     write(out.as_deref(), common.force, work).await
+}
+
+fn lacks((name, value): (&String, &String)) -> String {
+    format!("the file's encryption context does not have {name}={value}")
 }
 
 /// Returns the file to write, or `None` for standard output.
