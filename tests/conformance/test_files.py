@@ -221,3 +221,29 @@ def test_required_pairs_that_are_not_in_the_file(shell, kms, key, library, suite
     assert "--context" in shell.error("decrypt", stdin=theirs)
     for wrong in right[:1], [right[0], "--context=büro=2"], [*right, "--context=a=1"]:
         assert "does not have" in shell.error("decrypt", *wrong, stdin=theirs)
+
+
+@pytest.mark.parametrize("suite", SUITES)
+def test_a_message_in_base64_is_named(shell, key, suite):
+    ours = shell.output("encrypt", "--key", key["Arn"], *SUITES[suite][0], stdin=b"secret")
+    assert "base64 --decode" in shell.error("decrypt", stdin=base64.b64encode(ours))
+
+
+def test_the_rsa_keyring_is_named(shell, kms, library):
+    arn = kms.create_key(KeySpec="RSA_2048", KeyUsage="ENCRYPT_DECRYPT")["KeyMetadata"]["Arn"]
+    keyring = library.create_aws_kms_rsa_keyring(
+        models.CreateAwsKmsRsaKeyringInput(
+            kms_key_id=arn,
+            public_key=shell.output("key", "public-key", arn),
+            encryption_algorithm="RSAES_OAEP_SHA_256",
+            kms_client=kms,
+        )
+    )
+    sdk = aws_encryption_sdk.EncryptionSDKClient()
+    theirs, _ = sdk.encrypt(source=b"secret", keyring=keyring, algorithm=SUITES["unsigned"][1])
+    assert "KMS RSA keyring" in shell.error("decrypt", stdin=theirs)
+
+
+def test_key_decrypt_takes_raw_bytes(shell, kms, key):
+    blob = kms.encrypt(KeyId=key["Arn"], Plaintext=b"secret")["CiphertextBlob"]
+    assert shell.output("key", "decrypt", stdin=blob) == b"secret"

@@ -19,6 +19,8 @@ const VERSION_1: [u8; 2] = [1, 0x80];
 const UNSIGNED_SUITE: [u8; 2] = [0x04, 0x78];
 /// `AES_256_GCM_HKDF_SHA512_COMMIT_KEY_ECDSA_P384`
 const SIGNED_SUITE: [u8; 2] = [0x05, 0x78];
+/// How messages of these suites, and those of version 1, begin in base64.
+const BASE64_STARTS: [&[u8; 3]; 3] = [b"AgR", b"AgV", b"AYA"];
 const NOT_FRAMED: u8 = 1;
 const FRAMED: u8 = 2;
 
@@ -76,6 +78,10 @@ impl Header {
         if start.starts_with(&VERSION_1) {
             let text = "the file has version 1 of the AWS Encryption SDK's format, without key \
                         commitment; decrypt it with aws-encryption-cli";
+            return Err(Error::Unsupported(text.into()));
+        }
+        if BASE64_STARTS.contains(&&start) {
+            let text = "the file looks like a message in base64; decode it with `base64 --decode`";
             return Err(Error::Unsupported(text.into()));
         }
         if !is_message(&start) {

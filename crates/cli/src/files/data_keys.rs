@@ -54,6 +54,9 @@ pub(super) async fn decrypt(
     accepted: &[String],
 ) -> Result<Key32> {
     let mut of_kms: Vec<_> = data_keys.iter().filter_map(|key| Some((arn_of(key)?, key))).collect();
+    if let Some(keyring) = data_keys.iter().find_map(other_keyring).filter(|_| of_kms.is_empty()) {
+        bail!("the {keyring} keyring protects the file; decrypt it with the AWS Encryption SDK");
+    }
     ensure!(
         !of_kms.is_empty(),
         "the file names no KMS key: it is damaged, or another kind of key protects it"
@@ -103,6 +106,16 @@ fn describe(key: &str, error: &anyhow::Error) -> String {
         }
         _ if error.to_string().contains(key) => "cannot use the file's key".to_owned(),
         _ => format!("cannot use {key}"),
+    }
+}
+
+/// Names the keyrings that use KMS, but not a symmetric key for each file.
+fn other_keyring(key: &EncryptedDataKey) -> Option<&'static str> {
+    match key.provider.as_str() {
+        "aws-kms-rsa" => Some("KMS RSA"),
+        "aws-kms-ecdh" => Some("KMS ECDH"),
+        "aws-kms-hierarchy" => Some("KMS hierarchical"),
+        _ => None,
     }
 }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_aws_client::{Client, ServiceError, json_string_field};
+use keystead_crypto::blob::ParsedBlob;
 use keystead_crypto::spec::MAX_PLAINTEXT_LEN;
 use serde_json::json;
 
@@ -45,9 +46,13 @@ pub(super) async fn decrypt(
         !keystead_esdk::is_message(&given),
         "this is a file of `keystead encrypt`; use `keystead decrypt`"
     );
-    let text = keystead_text_file::read_from(given.as_slice()).context("read base64")?;
-    let (ciphertext, context) =
-        (String::from_iter(text.split_whitespace()), BTreeMap::from_iter(context));
+    let ciphertext = match keystead_text_file::read_from(given.as_slice()) {
+        Ok(text) => String::from_iter(text.split_whitespace()),
+        // The raw bytes, which `aws kms decrypt` takes from a file.
+        Err(_) if ParsedBlob::parse(&given).is_ok() => STANDARD.encode(&given),
+        Err(error) => return Err(error).context("read base64, as this is no raw ciphertext"),
+    };
+    let context = BTreeMap::from_iter(context);
     let mut input = json!({ "CiphertextBlob": ciphertext, "EncryptionContext": context });
     if let Some(key) = key {
         input["KeyId"] = key.into();
