@@ -176,7 +176,9 @@ def test_key_encrypt_points_here(shell, key):
     assert "keystead encrypt" in shell.error("key", "encrypt", key["KeyId"], stdin=bytes(4097))
 
 
-@pytest.mark.parametrize("out", ["/dev/stdout >>", "/dev/stdout --force >>", "/dev/fd/3 --force 3>>"])
+@pytest.mark.parametrize(
+    "out", ["/dev/stdout >>", "/dev/stdout --force >>", "/dev/fd/3 --force 3>>"]
+)
 def test_an_open_descriptor_is_appended_to(shell, node, key, out):
     def decrypt_into(name):
         command = ["sh", "-c", f'"$0" decrypt report.encrypted -o {out}{name}', binary()]
@@ -247,3 +249,11 @@ def test_the_rsa_keyring_is_named(shell, kms, library):
 def test_key_decrypt_takes_raw_bytes(shell, kms, key):
     blob = kms.encrypt(KeyId=key["Arn"], Plaintext=b"secret")["CiphertextBlob"]
     assert shell.output("key", "decrypt", stdin=blob) == b"secret"
+
+
+def test_pairs_in_the_form_of_the_aws_command_get_a_warning(shell, kms, key):
+    done = shell.run("key", "encrypt", key["Arn"], "--context=a=1,b=2", stdin=b"secret")
+    assert done.stderr.count(b"repeat --context") == 1
+    blob = base64.b64decode(done.stdout)
+    opened = kms.decrypt(CiphertextBlob=blob, EncryptionContext={"a": "1,b=2"})
+    assert opened["Plaintext"] == b"secret"

@@ -144,7 +144,13 @@ pub struct AdminKeyArguments {
 
 /// Parses a pair of an encryption context.
 pub fn parse_pair(text: &str) -> Result<(String, String), String> {
-    text.split_once('=')
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .ok_or_else(|| format!("{text:?} is not of the form name=value"))
+    let (name, value) =
+        text.split_once('=').ok_or_else(|| format!("{text:?} is not of the form name=value"))?;
+    // The `aws` command would split this, but existing ciphertexts have it as one pair.
+    if value.split_once(',').is_some_and(|(_, rest)| rest.contains('=')) {
+        crate::secret::eprint_line(&format!(
+            "warning: {text:?} is one pair, with the value {value:?}; repeat --context for several"
+        ));
+    }
+    Ok((name.to_owned(), value.to_owned()))
 }
