@@ -150,3 +150,11 @@ def test_the_short_path_needs_a_setting(server, tmp_path):
         kms = own.client()
         keys = [publish(kms, alias=f"{PREFIX}{number:03}") for number in range(101)]
         assert set(published(own, "")) == set(keys[:100])
+
+
+def test_a_suspended_account_publishes_nothing(tmp_path):
+    with serving(tmp_path, {}) as own:
+        key = publish(own.client())
+        for change, expected in ("suspend", []), ("resume", [key]):
+            assert own.run("account", change, ACCOUNT).returncode == 0
+            assert published(own) == expected

@@ -38,7 +38,8 @@ pub fn jwks_aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Al
     view.aliases_of(account, Some(&PREFIX_AS_ALIAS)).take_while(|alias| is_jwks_alias(&alias.name))
 }
 
-/// Returns the enabled signing keys that an account has published. An unknown account has none.
+/// Returns the enabled signing keys that an account has published. An unknown or suspended
+/// account has none.
 ///
 /// # Errors
 /// The node cannot confirm that its state is current.
@@ -47,7 +48,8 @@ pub async fn jwk_set(region: &RegionServer, account: AccountId) -> Result<Value,
     let view = region.barrier(Instant::now() + REQUEST_TIMEOUT).await?;
     let now = clock::now().max(view.clock());
     let mut algorithms: BTreeMap<KeyId, BTreeSet<&str>> = BTreeMap::new();
-    for alias in jwks_aliases(&view, account).take(MAX_ALIASES) {
+    let is_active = view.account(account).is_some_and(|account| !account.suspended);
+    for alias in jwks_aliases(&view, account).take(MAX_ALIASES).filter(|_| is_active) {
         algorithms.entry(alias.target).or_default().extend(chosen_algorithm(&alias.name));
     }
     let mut keys = Vec::new();
