@@ -79,6 +79,8 @@ UNSEEN = (
     "because the resource does not exist in this Region, no resource-based policies allow "
     "access, or a resource-based policy explicitly denies access"
 )
+# Follows a denial by the caller's own policies, if only a ciphertext names the key.
+OR_ELSEWHERE = ", or the key of this ciphertext is not in this account and Region"
 
 
 def denied_elsewhere(action, account="000000000000", who=None):

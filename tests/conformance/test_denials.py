@@ -1,11 +1,13 @@
 """A denial tells nothing: neither by what it says nor by the time that it takes does anybody learn
 whether what was asked for exists, who may not use it by policies of his own."""
 
+import base64
 import itertools
 import math
 import os
 import random
 import re
+import uuid
 import secrets
 import time
 from collections import Counter
@@ -46,6 +48,9 @@ def shown(reply, asked):
     body = reply.body
     for name in filter(None, asked.names):
         body = body.replace(name.encode(), b"NAME")
+    # The caller has also sent the key id in the header of a ciphertext.
+    if len(key_id := base64.b64decode(asked.body.get("CiphertextBlob", ""))[4:20]) == 16:
+        body = body.replace(str(uuid.UUID(bytes=key_id)).encode(), b"NAME")
     return VARYING.sub(rb"\1", reply.head), body
 
 

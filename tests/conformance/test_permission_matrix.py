@@ -2,9 +2,10 @@
 both wires. What a denial says does not depend on what there is."""
 
 import json
+import re
 
 import pytest
-from expect import alias_arn, denied, denied_ciphertext, denied_explicitly
+from expect import OR_ELSEWHERE, alias_arn, denied, denied_ciphertext, denied_explicitly
 from families import enumeration
 from node import LENIENT_HINT, OTHER_ACCOUNT
 from people import iam_of, new_user, unique_name
@@ -99,7 +100,7 @@ def first_denial(row, body, key, user):
     if not row.touches or row.operation == "ListAliases":
         return denied(user.arn, action, "*")
     if row.touches[0].member is None:
-        return denied_ciphertext(action, who=user.arn)
+        return denied(user.arn, action, key.arn) + OR_ELSEWHERE
     return denied(user.arn, action, key.arn)
 
 
@@ -134,8 +135,8 @@ class TestEveryOperation:
         body, key = valid(row, own)
         answer = people.call(user, row.operation, body)
         implicit = first_denial(row, body, key, user)
-        reason = f" because no identity-based policy allows the kms:{row.operation} action"
-        explicit = implicit.replace(reason, " with an explicit deny in an identity-based policy")
+        reason = rf" because no identity-based policy allows the kms:{row.operation}\w* action"
+        explicit = re.sub(reason, " with an explicit deny in an identity-based policy", implicit)
         assert said(answer) == refusal(explicit)
 
     @pytest.mark.parametrize("action", ["*", "kms:*"])
@@ -204,13 +205,17 @@ class Case:
         who, named = (user or self.user).arn, self.asked_for()
         if named:
             return denied(who, self.touch.action, named, missing)
+        if missing == "identity-based policy":
+            return denied(who, self.touch.action, self.key.arn) + OR_ELSEWHERE
         return denied_ciphertext(self.touch.action, who=who)
 
     def explicit_denial(self, user, policy="an identity-based policy"):
         named = self.asked_for()
         if named:
             return denied_explicitly(user.arn, self.touch.action, named, policy)
-        return self.denial(user)
+        if policy == "an identity-based policy":
+            return denied_explicitly(user.arn, self.touch.action, self.key.arn) + OR_ELSEWHERE
+        return denied_ciphertext(self.touch.action, who=user.arn)
 
 
 @pytest.fixture

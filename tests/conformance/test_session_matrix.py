@@ -3,6 +3,7 @@ and of the root, with every policy that has a say in them; and what key policies
 
 import functools
 import itertools
+import re
 
 import pytest
 from policies import allow, statement
@@ -58,8 +59,8 @@ def check(answer, cell, implicit, operation):
         return
     text = implicit.replace("no identity-based policy", f"no {cell.missing()}")
     if outcome != IMPLICIT:
-        reason = f" because no identity-based policy allows the kms:{operation} action"
-        text = implicit.replace(reason, f" with an explicit deny in {outcome}")
+        reason = rf" because no identity-based policy allows the kms:{operation}\w* action"
+        text = re.sub(reason, f" with an explicit deny in {outcome}", implicit)
     assert said(answer) == refusal(text)
 
 

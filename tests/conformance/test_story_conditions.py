@@ -2,9 +2,9 @@
 
 import pytest
 from expect import (
+    OR_ELSEWHERE,
     alias_arn,
     denied,
-    denied_ciphertext,
     denied_elsewhere,
     refused,
     unique_alias,
@@ -175,7 +175,8 @@ class TestAliases:
         blob = kms.encrypt(KeyId=key["KeyId"], Plaintext=SECRET)["CiphertextBlob"]
         for name in (key["KeyId"], key["Arn"], alias):
             client.re_encrypt(CiphertextBlob=blob, DestinationKeyId=name)
-        with refused("AccessDeniedException", denied_ciphertext("kms:ReEncryptFrom", who=user.arn)):
+        said = denied(user.arn, "kms:ReEncryptFrom", key["Arn"]) + OR_ELSEWHERE
+        with refused("AccessDeniedException", said):
             client.re_encrypt(CiphertextBlob=blob, DestinationKeyId=other["KeyId"])
 
     def test_of_the_key(self, kms, key, alias, user, iam):

@@ -4,7 +4,7 @@ import base64
 
 import pytest
 from botocore.exceptions import ClientError
-from expect import check_error, denied, denied_ciphertext, denied_elsewhere, refused
+from expect import OR_ELSEWHERE, check_error, denied, denied_elsewhere, refused
 from node import ACCOUNT, OTHER_ACCOUNT
 from people import delete_user, iam_of, new_user, put_policy, unique_name
 from policies import FOREIGN_ROOT, ROOT, allow, deny
@@ -84,7 +84,7 @@ class TestUse:
         blob = kms.encrypt(KeyId=key["KeyId"], Plaintext=SECRET, EncryptionContext=MORE)
         opened = client.decrypt(CiphertextBlob=blob["CiphertextBlob"], EncryptionContext=MORE)
         assert opened["Plaintext"] == SECRET
-        said = denied_ciphertext("kms:Decrypt", who=user.arn)
+        said = denied(user.arn, "kms:Decrypt", key["Arn"]) + OR_ELSEWHERE
         with refused("AccessDeniedException", said):
             client.decrypt(CiphertextBlob=blob["CiphertextBlob"], EncryptionContext={})
         for operation in ("describe_key", "disable_key"):

@@ -64,7 +64,21 @@ impl<'a> Authoriser<'a> {
                 Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });
-        answer.unwrap_or_else(|| Err(denial_error(self.principal, resource, None)))
+        let answer = answer.unwrap_or_else(|| Err(denial_error(self.principal, resource, None)));
+        answer.map_err(|denial| self.denial_of_ciphertext(resource).unwrap_or(denial))
+    }
+
+    /// Returns a denial that names the caller's own policy, if that denies the key of a ciphertext.
+    /// It assumes a key in the caller's account, so it is the same wherever the key is, or is not.
+    fn denial_of_ciphertext(&self, resource: &Resource<'_>) -> Option<Error> {
+        let RequestedName::Ciphertext(arn) = &resource.requested_name else { return None };
+        let (requested_name, owner) = (RequestedName::Arn(arn.clone().into()), Some(arn.account));
+        let assumed = Resource { requested_name, owner, ..resource.as_if_missing() };
+        let denial = self.requester.with_query(&assumed, |auth_query| {
+            let verdict = auth_query.decide();
+            (!verdict.is_allow()).then(|| denial_error(self.principal, &assumed, Some(&verdict)))
+        });
+        Some(messages::or_key_is_elsewhere(&denial??))
     }
 
     /// Builds a denial that does not reveal whether the resource exists. It evaluates the request
@@ -107,7 +121,7 @@ fn denial_error(
         _ => missing_policy_text(ImplicitDenyReason::Identity),
     };
     match &resource.requested_name {
-        RequestedName::Ciphertext => messages::access_denied_ciphertext(principal, action),
+        RequestedName::Ciphertext(_) => messages::access_denied_ciphertext(principal, action),
         RequestedName::Arn(_)
             if resource.owner.is_some_and(|owner| owner != principal.account()) =>
         {

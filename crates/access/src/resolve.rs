@@ -61,7 +61,12 @@ impl Resolver<'_> {
                         ErrorCode::AccessDeniedException,
                     ))
                 };
-                (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
+                let arn = KeyArn { region: self.region.name().clone(), account: self.account, id };
+                (
+                    RequestedName::Ciphertext(arn),
+                    owner,
+                    key.map_or_else(absent, ResolvedTarget::Key),
+                )
             }
             TargetName::Alias(name) => self.resolve_alias(parse_alias_name(name)?, true)?,
             TargetName::NewAlias(name) => {

@@ -93,7 +93,7 @@ impl Resource<'_> {
             RequestedName::Wildcard => Some("*".to_owned()),
             RequestedName::Arn(arn) => Some(arn.to_string()),
             RequestedName::IamEntity(name) | RequestedName::Role(name) => Some(name.clone()),
-            RequestedName::Ciphertext => None,
+            RequestedName::Ciphertext(_) => None,
         }
     }
 }
@@ -109,8 +109,9 @@ pub enum RequestedName {
     IamEntity(String),
     /// The ARN of a role to assume.
     Role(String),
-    /// Shown as "the resource associated with this ciphertext".
-    Ciphertext,
+    /// Shown as "the resource associated with this ciphertext". The ARN is the one that its key
+    /// would have in the caller's account.
+    Ciphertext(KeyArn),
 }
 
 /// A principal or other IAM entity, which policies match by ARN only.

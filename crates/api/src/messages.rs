@@ -470,6 +470,13 @@ pub fn access_denied_ciphertext(principal: impl Display, action: &str) -> Error 
     )
 }
 
+/// Qualifies a denial that assumes that the key of a ciphertext is in the caller's account.
+pub fn or_key_is_elsewhere(denial: &Error) -> Error {
+    let text = denial.message_or_fallback();
+    let text = format!("{text}, or the key of this ciphertext is not in this account and Region");
+    Error::new(denial.code(), text)
+}
+
 /// The reason given in denials that must not reveal whether the resource exists.
 const OPAQUE_DENIAL_REASON: &str = "because the resource does not exist in this Region, no resource-based \
                       policies allow access, or a resource-based policy explicitly denies access";
