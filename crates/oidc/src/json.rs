@@ -8,6 +8,9 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 pub(super) type ObjectMembers = BTreeMap<String, Json>;
 
+/// From 2^53 on, two integers can have one `f64`.
+const EXACT_NUMBERS_END: f64 = 9_007_199_254_740_992.0;
+
 /// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Json {
@@ -15,8 +18,8 @@ pub(super) enum Json {
     Text(String),
     List(Vec<Json>),
     Object(ObjectMembers),
-    /// `null`, `true` or `false`. No caller needs to tell them apart.
-    Other,
+    Bool(bool),
+    Null,
 }
 
 impl Json {
@@ -33,6 +36,20 @@ impl Json {
             Self::Text(text) => Some(text),
             _ => None,
         }
+    }
+
+    /// Returns a string, boolean or number as text, or all those of a list.
+    pub(super) fn to_texts(&self) -> impl Iterator<Item = String> {
+        let items = match self {
+            Self::List(items) => items.as_slice(),
+            one => std::slice::from_ref(one),
+        };
+        items.iter().filter_map(|item| match item {
+            Self::Text(text) => Some(text.clone()),
+            Self::Bool(value) => Some(value.to_string()),
+            Self::Number(number) if number.abs() < EXACT_NUMBERS_END => Some(number.to_string()),
+            _ => None,
+        })
     }
 
     /// Returns the strings if the value is a string or a list of only strings.
@@ -60,12 +77,12 @@ impl<'de> Visitor<'de> for JsonVisitor {
         f.write_str("JSON")
     }
 
-    fn visit_bool<E>(self, _: bool) -> Result<Json, E> {
-        Ok(Json::Other)
+    fn visit_bool<E>(self, value: bool) -> Result<Json, E> {
+        Ok(Json::Bool(value))
     }
 
     fn visit_unit<E>(self) -> Result<Json, E> {
-        Ok(Json::Other)
+        Ok(Json::Null)
     }
 
     #[expect(clippy::cast_precision_loss, reason = "times are far below 2^53")]

@@ -194,7 +194,7 @@ impl Claims {
 
     /// Returns the condition keys and values for an audience from [`Claims::matching_audience`].
     ///
-    /// AWS defines keys for `aud`, `oaud`, `sub` and `amr`. All other string claims are added too,
+    /// AWS defines keys for `aud`, `oaud`, `sub` and `amr`. All other claims are added too,
     /// unless their names could collide with another claim or with a key of another issuer.
     pub fn condition_values(&self, audience: &str) -> Vec<(String, String)> {
         let key = |name: &str| format!("{}:{name}", self.issuer);
@@ -211,7 +211,7 @@ impl Claims {
         };
         for (name, value) in self.all_claims.iter().filter(|(name, _)| plain(name) && !taken(name))
         {
-            list.extend(value.as_str().map(|text| (key(name), text.to_owned())));
+            list.extend(value.to_texts().map(|text| (key(name), text)));
         }
         list
     }

@@ -217,7 +217,9 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
     let keys = key_set(&[signer.jwk()]);
     let conditions = |claims: &Value| {
         let claims = verify_token(&signer.token(&header(&signer), claims), &keys).unwrap();
-        claims.condition_values("us")
+        let mut values = claims.condition_values("us");
+        values.retain(|(key, _)| ![":exp", ":iat", ":nbf"].iter().any(|time| key.ends_with(time)));
+        values
     };
     let key = |name: &str, value: &str| (format!("idp.example.com:{name}"), value.to_owned());
     let iss = key("iss", "https://idp.example.com");
@@ -229,7 +231,7 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
         ("team", json!("a")),
         ("Team", json!("b")),
         ("a:b", json!("c")),
-        ("groups", json!(["c"])),
+        ("groups", json!(["c", true, 7, null, ["d"], {}, 9_007_199_254_740_993_u64])),
         ("oaud", json!("c")),
         ("amr", json!(["pwd", "mfa"])),
         ("azp", json!("us")),
@@ -245,6 +247,9 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
             key("amr", "pwd"),
             key("amr", "mfa"),
             key("azp", "us"),
+            key("groups", "c"),
+            key("groups", "true"),
+            key("groups", "7"),
             iss,
         ]
     );

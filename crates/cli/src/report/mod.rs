@@ -60,6 +60,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
     let corrected: Vec<Value> = response.corrected.iter().map(reinterpreted_row).collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
+    let claims: Vec<Value> = response.tested_claims.iter().map(tested_claim_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
         .iter()
@@ -75,6 +76,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "OldAccessKeys": old,
             "RootAccessKeys": root,
             "CorrectedStatements": corrected,
+            "TestedClaims": claims,
             "PublishedKeys": published,
             "UnsafeSettings": settings,
             "AuditTrail": trail.as_json(),
@@ -97,6 +99,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
     // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
     for (title, columns, rows) in [
+        (CLAIMS_HEADING, &["RoleArn", "ConditionKey"][..], &claims),
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
     ] {
@@ -107,6 +110,12 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     }
     trail.print()?;
     fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)
+}
+
+const CLAIMS_HEADING: &str = "Claims that 0.3.0 ignored if they were lists, booleans or numbers";
+
+fn tested_claim_row(claim: &proto::TestedClaim) -> Value {
+    json!({ "RoleArn": claim.role, "ConditionKey": claim.condition_key })
 }
 
 fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {

@@ -1,6 +1,8 @@
 //! The security report. It lists published keys, keys that any account can use, old and root access
 //! keys, policy statements whose meaning has changed, and disabled security checks.
 
+use std::collections::BTreeSet;
+
 use keystead_admin_api::proto;
 use keystead_kms::published_keys;
 use keystead_policy::{Caller, Context};
@@ -9,6 +11,9 @@ use keystead_state::{AccessKey, Account, Key, User};
 use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
 
 use super::{Explainer, ReinterpretedStatement, reinterpreted_statements, to_proto};
+
+/// The claims that all releases read in the same way.
+const UNCHANGED_CLAIMS: [&str; 6] = ["amr", "aud", "azp", "iss", "oaud", "sub"];
 
 impl Explainer<'_> {
     /// Builds the report. Access keys older than `older_than_ms` count as old.
@@ -20,6 +25,7 @@ impl Explainer<'_> {
             let keys = self.view.keys_of(account.id, None);
             report.open_keys.extend(keys.flat_map(|key| self.public_statements(key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
+            report.tested_claims.extend(self.tested_claims(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
             old.extend(found.iter().filter(|key| key.age_ms > older_than_ms).cloned());
@@ -38,6 +44,25 @@ impl Explainer<'_> {
             proto::PublishingAlias { name, key: key.to_string(), updated_ms }
         });
         aliases.collect()
+    }
+
+    /// Only a token shows whether a claim is a list, a boolean or a number. So this names them all.
+    fn tested_claims(&self, account: AccountId) -> Vec<proto::TestedClaim> {
+        let providers = self.view.oidc_providers_of(account);
+        let issuers = BTreeSet::from_iter(providers.map(|one| one.issuer.as_str().to_lowercase()));
+        let may_differ = |key: &String| {
+            key.rsplit_once(':').is_some_and(|(issuer, claim)| {
+                issuers.contains(issuer) && !UNCHANGED_CLAIMS.contains(&claim)
+            })
+        };
+        let tested = self.view.roles_of(account, None).flat_map(|role| {
+            let keys = role.trust_policy.document.context_keys().filter(may_differ);
+            BTreeSet::from_iter(keys).into_iter().map(|condition_key| proto::TestedClaim {
+                role: role.arn().to_string(),
+                condition_key,
+            })
+        });
+        tested.collect()
     }
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
