@@ -1,5 +1,7 @@
 """`keystead login`: a person signs in by a device code (RFC 8628), and boto3 has a profile."""
 
+import base64
+import hashlib
 import json
 import subprocess
 import time
@@ -131,7 +133,10 @@ def test_who_signs_in_has_a_profile(world, tmp_path, monkeypatch):
     assert "https://idp.example.com/device" in done.stderr and "WDJB-MJHT" in done.stderr
     assert done.stdout.startswith("Profile dev is signed in until ")
     (_, begun), (_, first), (_, last) = asked
-    assert begun == {"client_id": CLIENT, "scope": "openid"}
+    challenge = base64.urlsafe_b64encode(hashlib.sha256(last["code_verifier"].encode()).digest())
+    assert begun.pop("code_challenge") == challenge.decode().rstrip("=")
+    assert begun == {"client_id": CLIENT, "scope": "openid", "code_challenge_method": "S256"}
+    assert first.pop("code_verifier") == last.pop("code_verifier")
     assert first == last == {
         "client_id": CLIENT,
         "grant_type": GRANT,

@@ -5,11 +5,14 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::Full;
 use keystead_aws_client::json_string_field;
 use keystead_aws_client::transport::{encode_form, send};
+use keystead_crypto::{digest, random};
 use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -74,7 +77,14 @@ impl Issuer {
         let client = [("client_id", client_id)];
         let secret = secret.as_ref().map(|secret| ("client_secret", secret.as_str()));
         let client = || client.into_iter().chain(secret);
-        let asked = client().chain([("scope", scope)]);
+        // PKCE (RFC 7636). An issuer without it ignores these parameters.
+        let verifier = Zeroizing::new(URL_SAFE_NO_PAD.encode(random::bytes::<32>()?));
+        let challenge = URL_SAFE_NO_PAD.encode(digest::sha256(verifier.as_bytes()));
+        let asked = client().chain([
+            ("scope", scope),
+            ("code_challenge", &challenge),
+            ("code_challenge_method", "S256"),
+        ]);
         let (status, device) = post(&self.device_authorization_endpoint, asked).await?;
         ensure!(status == 200, "{} refuses: {}", self.url, error_message(&device));
         let code = Zeroizing::new(required_string(&device, "device_code")?.to_owned());
@@ -86,8 +96,11 @@ impl Issuer {
         loop {
             tokio::time::sleep(interval.min(MAX_POLL_INTERVAL)).await;
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
-            let asked =
-                client().chain([("grant_type", DEVICE_CODE_GRANT_TYPE), ("device_code", &code)]);
+            let asked = client().chain([
+                ("grant_type", DEVICE_CODE_GRANT_TYPE),
+                ("device_code", &code),
+                ("code_verifier", &verifier),
+            ]);
             let Ok((status, answer)) = post(&self.token_endpoint, asked).await else {
                 // Section 3.5: poll less often after a connection failure.
                 interval = interval.max(POLL_INTERVAL) * 2;
