@@ -11,9 +11,16 @@ use keystead_sigv4 as sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
+use crate::credential_chain::CredentialChain;
 use crate::credentials::Credentials;
+use crate::settings::{self, parse_endpoint};
+use crate::shared_files::SharedFiles;
 use crate::sts;
-use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
+use crate::transport::{
+    MAX_RESPONSE_BYTES, ServiceError, encode_form, is_of_aws, json_string_field, send,
+};
+
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
 
 /// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
 #[derive(Clone)]
@@ -25,15 +32,18 @@ pub struct Client {
 
 impl Client {
     pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
-        let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok());
-        let endpoint = endpoint
-            .map(str::to_owned)
-            .or_else(|| first(&["AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL"]))
-            .unwrap_or_else(|| "http://127.0.0.1:9470".into());
-        let endpoint: Uri =
-            endpoint.parse().with_context(|| format!("read endpoint {endpoint:?}"))?;
-        let credentials = Credentials::find(&endpoint).await?;
-        let region = first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".into());
+        let endpoint = match endpoint {
+            Some(url) => parse_endpoint(url)?,
+            None => settings::endpoint("kms")?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT)),
+        };
+        // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
+        let (region, use_variables) = (settings::region()?, settings::profile_option().is_none());
+        if use_variables && let Some(credentials) = Credentials::from_variables()? {
+            return Ok(Self { endpoint, region, credentials });
+        }
+        let sts = settings::separate_sts_endpoint()?.or_else(|| Some(endpoint.clone()));
+        let chain = CredentialChain { files: SharedFiles::read()?, sts, region: &region };
+        let credentials = Box::pin(chain.find(&settings::profile_name(), use_variables)).await?;
         Ok(Self { endpoint, region, credentials })
     }
 
@@ -42,8 +52,10 @@ impl Client {
     }
 
     /// Creates a client with the credentials of a profile, whatever the environment says.
-    pub fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
-        Ok(Self::new(endpoint, region, Credentials::of_profile(profile)?))
+    pub async fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
+        let sts = Some(endpoint.clone()).filter(|endpoint| !is_of_aws(endpoint));
+        let chain = CredentialChain { files: SharedFiles::read()?, sts, region };
+        Ok(Self::new(endpoint, region, chain.find(profile, false).await?))
     }
 
     pub fn region(&self) -> &str {

@@ -1,14 +1,12 @@
-//! Finds the caller's credentials in the places that AWS tools use.
+//! Credentials, and the forms in which AWS tools keep them.
 
-use std::path::Path;
+use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
-use http::Uri;
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::profile;
-use crate::sts::RoleToAssume;
+use crate::shared_files::{Section, variable};
 use crate::transport::json_string_field;
 
 /// A long-term access key, or the temporary credentials of a session.
@@ -21,46 +19,41 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Tries in order: environment variables, a web identity token file, and a profile of the
-    /// shared credentials file. A web identity token is exchanged for credentials at `endpoint`,
-    /// unless `AWS_ENDPOINT_URL_STS` is set.
-    pub async fn find(endpoint: &Uri) -> Result<Self> {
-        if let Some(access_key_id) = non_empty_env_var("AWS_ACCESS_KEY_ID") {
-            let secret = non_empty_env_var("AWS_SECRET_ACCESS_KEY");
-            return Ok(Self {
-                access_key_id,
-                secret_access_key: secret
-                    .context("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")?
-                    .into(),
-                session_token: non_empty_env_var("AWS_SESSION_TOKEN").map(Into::into),
-            });
-        }
-        if let Some((role_arn, file)) =
-            non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
-        {
-            let role = RoleToAssume::from_environment(role_arn, endpoint.clone())?;
-            return Self::from_json(&role.assume_with_token_file(Path::new(&file)).await?);
-        }
-        let name =
-            non_empty_env_var("AWS_PROFILE").or_else(|| non_empty_env_var("AWS_DEFAULT_PROFILE"));
-        if let Some(name) = name {
-            return Self::of_profile(&name);
-        }
-        match profile::read_profile("default")? {
-            Some(found) => Self::from_json(&found),
-            None => bail!(
-                "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
-                or write the profile [default] to {}",
-                profile::credentials_path()?.display()
-            ),
-        }
+    pub(crate) fn from_variables() -> Result<Option<Self>> {
+        let Some(access_key_id) = variable("AWS_ACCESS_KEY_ID") else { return Ok(None) };
+        let secret_access_key = variable("AWS_SECRET_ACCESS_KEY")
+            .context("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")?
+            .into();
+        let session_token = variable("AWS_SESSION_TOKEN").map(Into::into);
+        Ok(Some(Self { access_key_id, secret_access_key, session_token }))
     }
 
-    /// Reads a profile of the shared credentials file.
-    pub fn of_profile(name: &str) -> Result<Self> {
-        let missing =
-            || format!("the shared credentials file has no access key for profile {name}");
-        Self::from_json(&profile::read_profile(name)?.with_context(missing)?)
+    /// Returns `None` if the section has no access key.
+    pub(crate) fn from_section(section: &Section) -> Option<Result<Self>> {
+        let secret = |name| section.get(name).map(|text| Zeroizing::new(text.to_owned()));
+        let access_key_id = section.get("aws_access_key_id")?.to_owned();
+        let session_token = secret("aws_session_token").or_else(|| secret("aws_security_token"));
+        let found = secret("aws_secret_access_key").context("aws_secret_access_key is missing");
+        Some(found.map(|secret_access_key| Self {
+            access_key_id,
+            secret_access_key,
+            session_token,
+        }))
+    }
+
+    /// Runs a `credential_process`, without a shell. It gets no standard input: that may be data.
+    pub(crate) async fn from_process(line: &str) -> Result<Self> {
+        let words = shlex::split(line).context("credential_process has an open quote")?;
+        let (program, arguments) = words.split_first().context("credential_process is empty")?;
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(Stdio::null()).stderr(Stdio::inherit());
+        let output = tokio::task::spawn_blocking(move || command.output()).await?;
+        let output = output.with_context(|| format!("run credential_process {program}"))?;
+        let printed = Zeroizing::new(output.stdout);
+        ensure!(output.status.success(), "credential_process {program} failed: {}", output.status);
+        let found: Value = serde_json::from_slice(&printed).unwrap_or_default();
+        ensure!(found["Version"] == 1, "credential_process {program} printed no JSON of Version 1");
+        Self::from_json(&found)
     }
 
     /// Parses credentials in the output format of `credential_process`.
@@ -76,8 +69,4 @@ impl Credentials {
             session_token: member("SessionToken").map(Into::into),
         })
     }
-}
-
-fn non_empty_env_var(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -3,8 +3,11 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod credential_chain;
 mod credentials;
 pub mod profile;
+pub mod settings;
+mod shared_files;
 pub mod sts;
 pub mod transport;
 

@@ -1,15 +1,16 @@
-//! Profiles in the AWS shared credentials file. Writing a profile leaves the rest of the text
+//! Writes a profile to the AWS shared credentials file, and leaves the rest of the text
 //! unchanged. The file is written as UTF-8 without a byte order mark, which AWS tools need.
 
 use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use zeroize::Zeroizing;
 
+use crate::shared_files::{credentials_path, read_or_empty, section_name};
 use crate::transport::json_string_field;
 
 /// The line that `keystead login` puts below a `[profile]` header to mark the profile as its own.
@@ -68,39 +69,6 @@ impl Profile {
     }
 }
 
-/// Returns a profile's credentials as `credential_process` JSON, or `None` without an access key.
-pub fn read_profile(name: &str) -> Result<Option<Value>> {
-    let file = read_or_empty(&credentials_path()?)?;
-    let lines = file.lines().skip_while(|line| section_name(line) != Some(name)).skip(1);
-    let lines: Vec<_> = lines.take_while(|line| section_name(line).is_none()).collect();
-    let member = |(member, named): (&str, &str)| {
-        let value = lines.iter().find_map(|line| {
-            let (key, value) = line.split_once('=')?;
-            (key.trim() == member).then(|| value.trim())
-        });
-        Some((named.to_owned(), Value::from(value?)))
-    };
-    let found: Map<String, Value> = CREDENTIAL_FIELDS.into_iter().filter_map(member).collect();
-    Ok(found.contains_key("AccessKeyId").then_some(Value::Object(found)))
-}
-
-/// Returns the path of the shared credentials file.
-pub fn credentials_path() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE") {
-        return Ok(path.into());
-    }
-    let home = std::env::var_os("HOME").context("HOME is not set")?;
-    Ok(Path::new(&home).join(".aws/credentials"))
-}
-
-fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
-    match keystead_text_file::read(path) {
-        Ok(file) => Ok(Zeroizing::new(file)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Zeroizing::default()),
-        Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
-    }
-}
-
 /// Returns `file` with the profile `name` replaced by `section`. Appends `section` if the profile
 /// is missing. Returns `None` if the profile exists but `keystead login` did not write it.
 fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
@@ -129,11 +97,6 @@ fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<St
         new.push_str(section);
     }
     Some(new)
-}
-
-/// Returns the profile's name if the line is a section header.
-fn section_name(line: &str) -> Option<&str> {
-    line.trim().strip_prefix('[')?.split_once(']').map(|(name, _)| name.trim())
 }
 
 /// Atomically replaces a file by one that only its owner can read.

@@ -18,24 +18,11 @@ pub const DEFAULT_SESSION_NAME: &str = "keystead";
 pub struct RoleToAssume {
     pub role_arn: String,
     pub endpoint: Uri,
-    pub session_name: String,
+    pub session_name: Option<String>,
     pub duration_seconds: Option<u32>,
 }
 
 impl RoleToAssume {
-    /// Reads the session name from the environment. `AWS_ENDPOINT_URL_STS` overrides `endpoint`.
-    pub fn from_environment(role_arn: String, endpoint: Uri) -> Result<Self> {
-        let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
-        let endpoint = named.map_or(Ok(endpoint), |url| url.parse());
-        let session_name = std::env::var("AWS_ROLE_SESSION_NAME");
-        Ok(Self {
-            role_arn,
-            endpoint: endpoint.context("read AWS_ENDPOINT_URL_STS")?,
-            session_name: session_name.unwrap_or_else(|_| DEFAULT_SESSION_NAME.to_owned()),
-            duration_seconds: None,
-        })
-    }
-
     pub async fn assume_with_token_file(&self, path: &Path) -> Result<Value> {
         let token = keystead_text_file::read(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
@@ -57,7 +44,7 @@ impl RoleToAssume {
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),
             ("RoleArn", &self.role_arn),
-            ("RoleSessionName", &self.session_name),
+            ("RoleSessionName", self.session_name.as_deref().unwrap_or(DEFAULT_SESSION_NAME)),
             ("WebIdentityToken", token),
         ];
         let duration = seconds.as_deref().map(|seconds| ("DurationSeconds", seconds));

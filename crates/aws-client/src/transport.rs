@@ -16,6 +16,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
+use crate::settings::ca_bundle;
+
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response. No operation returns this much.
 pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
@@ -77,6 +79,12 @@ pub fn is_https(endpoint: &Uri) -> bool {
     endpoint.scheme_str() == Some("https")
 }
 
+pub fn is_of_aws(endpoint: &Uri) -> bool {
+    endpoint
+        .host()
+        .is_some_and(|host| host.contains(".amazonaws.com") || host.ends_with(".api.aws"))
+}
+
 pub fn encode_form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let encode = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED_CHARS));
     fields.map(encode).collect::<Vec<_>>().join("&")
@@ -89,28 +97,30 @@ pub fn json_string_field<'a>(value: &'a Value, name: &str) -> &'a str {
 
 /// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
 pub fn tls_config() -> Result<ClientConfig> {
-    let bundle = std::env::var_os("AWS_CA_BUNDLE").map(|path| read_ca_bundle(Path::new(&path)));
+    let bundle = ca_bundle()?.map(|path| read_ca_bundle(&path));
     Ok(trusted_cas::client_config(bundle.transpose()?.unwrap_or_else(trusted_cas::from_system))?)
 }
 
 /// Returns a TLS configuration that trusts the system's CAs, and also those in `AWS_CA_BUNDLE`.
 pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
     let mut roots = trusted_cas::from_system();
-    if let Some(path) = std::env::var_os("AWS_CA_BUNDLE") {
-        roots.extend(read_ca_bundle(Path::new(&path))?.roots);
+    if let Some(path) = ca_bundle()? {
+        roots.extend(read_ca_bundle(&path)?.roots);
     }
     Ok(trusted_cas::client_config(roots)?)
 }
 
 fn read_ca_bundle(path: &Path) -> Result<RootCertStore> {
-    let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
+    let source =
+        if std::env::var_os("AWS_CA_BUNDLE").is_some() { "AWS_CA_BUNDLE" } else { "ca_bundle" };
+    let failed = || format!("read {source} {}", path.display());
     let mut roots = RootCertStore::empty();
     let text = pem::normalise(&keystead_text_file::read_bytes(path).with_context(failed)?);
     for certificate in CertificateDer::pem_slice_iter(&text) {
         let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
         roots.add(certificate.with_context(failed)?)?;
     }
-    ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());
+    ensure!(!roots.is_empty(), "{source} {} has no certificate", path.display());
     Ok(roots)
 }
 

@@ -109,6 +109,24 @@ impl RegionArguments {
     }
 }
 
+/// The options of the `aws` command, for a command that calls with AWS credentials.
+#[derive(Args)]
+pub struct ProfileArguments {
+    /// Profile of ~/.aws/config and ~/.aws/credentials; default: AWS_PROFILE, else default.
+    #[arg(long, global = true, value_name = "NAME")]
+    profile: Option<String>,
+    /// Region to call; default: AWS_REGION, else the profile's, else us-east-1.
+    #[arg(long, global = true, value_name = "REGION")]
+    region: Option<String>,
+}
+
+impl ProfileArguments {
+    /// Applies the options to all clients of this process.
+    pub fn select(&self) {
+        keystead_aws_client::settings::select(self.profile.as_deref(), self.region.as_deref());
+    }
+}
+
 /// Arguments of a command that shows something about a node.
 #[derive(Args)]
 pub struct ShowNodeArguments {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::ListAccountsRequest;
-use keystead_aws_client::Client;
+use keystead_aws_client::{Client, settings};
 use keystead_config::parse_address;
 use keystead_console::{AccountAccess, Backend, Console, OperatorAccess};
 use keystead_review_api::GetCaller;
@@ -26,9 +26,12 @@ pub struct ConsoleArguments {
     /// Loopback address for the pages; port 0 selects a free port.
     #[arg(long, default_value = "127.0.0.1:0", value_name = "ADDR", value_parser = parse_address)]
     listen: SocketAddr,
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
+    /// Profile of ~/.aws/config and ~/.aws/credentials; default: AWS_PROFILE, else default.
+    #[arg(long, value_name = "NAME", conflicts_with = "account")]
+    profile: Option<String>,
     /// As an operator, without AWS credentials: the account to show; default: the first.
     #[arg(long, value_name = "ID", conflicts_with = "endpoint_url")]
     account: Option<AccountId>,
@@ -38,8 +41,9 @@ pub struct ConsoleArguments {
 
 pub async fn run(arguments: ConsoleArguments) -> Result<()> {
     harden_process();
-    let ConsoleArguments { listen, endpoint_url, account, node } = arguments;
+    let ConsoleArguments { listen, endpoint_url, profile, account, node } = arguments;
     let (stopped, region) = (signals::listen()?, node.region_name());
+    settings::select(profile.as_deref(), Some(&region));
     let is_operator_named = account.is_some() || !node.is_default_node();
     let admin = match node.connect().await {
         Err(error) if is_operator_named => return Err(error),
@@ -47,8 +51,8 @@ pub async fn run(arguments: ConsoleArguments) -> Result<()> {
     };
     let client = match account {
         Some(_) => None,
-        None => match find_client(endpoint_url.as_deref(), &region).await {
-            Err(error) if admin.is_some() && endpoint_url.is_none() => {
+        None => match find_client(endpoint_url.as_deref()).await {
+            Err(error) if admin.is_some() && endpoint_url.is_none() && profile.is_none() => {
                 eprint_line(&format!(
                     "Without AWS credentials, the console changes nothing: {error:#}"
                 ));
@@ -88,10 +92,8 @@ pub async fn run(arguments: ConsoleArguments) -> Result<()> {
 }
 
 /// Returns a client whose credentials work, and the ARN of their owner.
-async fn find_client(endpoint: Option<&str>, region: &str) -> Result<(Client, String)> {
-    let client = Client::from_environment(endpoint)
-        .await?
-        .with_region(Some(region).filter(|name| !name.is_empty()));
+async fn find_client(endpoint: Option<&str>) -> Result<(Client, String)> {
+    let client = Client::from_environment(endpoint).await?;
     let backend = Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
     let caller = backend.review(&GetCaller {}).await?;
     Ok((client, caller.arn.context("the cluster does not name the caller")?))

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::Args;
 use http::Uri;
-use keystead_aws_client::sts::{DEFAULT_SESSION_NAME, RoleToAssume};
+use keystead_aws_client::settings;
+use keystead_aws_client::sts::RoleToAssume;
 
 use crate::output;
 
@@ -15,20 +16,28 @@ pub struct RoleArguments {
     /// ARN of the role to assume.
     #[arg(long, env = "AWS_ROLE_ARN", value_name = "ARN")]
     role_arn: String,
-    /// Endpoint of the service.
-    #[arg(long, env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
-    endpoint: Uri,
+    /// Endpoint of the service; default: the profile's.
+    #[arg(long, alias = "endpoint-url", env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
+    endpoint: Option<Uri>,
     /// Role session name.
-    #[arg(long, env = "AWS_ROLE_SESSION_NAME", default_value = DEFAULT_SESSION_NAME, value_name = "NAME")]
-    session_name: String,
+    #[arg(long, env = "AWS_ROLE_SESSION_NAME", value_name = "NAME")]
+    session_name: Option<String>,
     /// Duration of the credentials in seconds.
     #[arg(long, value_name = "SECONDS")]
     duration: Option<u32>,
 }
 
-impl From<RoleArguments> for RoleToAssume {
-    fn from(RoleArguments { role_arn, endpoint, session_name, duration }: RoleArguments) -> Self {
-        Self { role_arn, endpoint, session_name, duration_seconds: duration }
+impl RoleArguments {
+    /// `profile` can give the endpoint and the CAs. A token goes to no default endpoint.
+    pub fn into_role(self, profile: Option<&str>) -> Result<RoleToAssume> {
+        let Self { role_arn, endpoint, session_name, duration } = self;
+        settings::select(profile, None);
+        let endpoint = match endpoint {
+            Some(given) => given,
+            None => settings::endpoint("sts")?
+                .context("give --endpoint, or endpoint_url in the profile")?,
+        };
+        Ok(RoleToAssume { role_arn, endpoint, session_name, duration_seconds: duration })
     }
 }
 
@@ -40,11 +49,12 @@ pub struct CredentialsArguments {
     /// File with the OIDC token; read again each time.
     #[arg(long, env = "AWS_WEB_IDENTITY_TOKEN_FILE", value_name = "FILE")]
     token_file: PathBuf,
+    /// AWS profile with the endpoint and the CAs; default: AWS_PROFILE, else default.
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
 }
 
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
-    output::print_object(
-        true,
-        &RoleToAssume::from(arguments.role).assume_with_token_file(&arguments.token_file).await?,
-    )
+    let role = arguments.role.into_role(arguments.profile.as_deref())?;
+    output::print_object(true, &role.assume_with_token_file(&arguments.token_file).await?)
 }

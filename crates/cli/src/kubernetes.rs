@@ -13,6 +13,7 @@ use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, s
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
+use crate::arguments::ProfileArguments;
 use crate::kubernetes_secrets::{self, CreateSecretsArguments};
 use crate::logging;
 use crate::output::print_line;
@@ -43,6 +44,8 @@ pub struct KmsArguments {
         value_name = "URL"
     )]
     endpoints: Vec<Uri>,
+    #[command(flatten)]
+    profile: ProfileArguments,
     /// Unix socket to listen on.
     #[arg(long, default_value = "/run/keystead-kms/kms.sock", value_parser = socket::parse_path, value_name = "PATH")]
     socket: PathBuf,
@@ -71,6 +74,7 @@ async fn serve_plugin(arguments: KmsArguments) -> Result<()> {
     logging::install(true);
     let (mut signals, _ignored) = (ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
+    arguments.profile.select();
     let identity = client_credentials(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
     let plugin =

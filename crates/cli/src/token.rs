@@ -8,8 +8,9 @@ use bytes::Bytes;
 use clap::Args;
 use http::Response;
 use keystead_access::token_proof;
-use keystead_aws_client::{Client, json_string_field, sts};
+use keystead_aws_client::{Client, json_string_field, settings, sts};
 
+use crate::arguments::ProfileArguments;
 use crate::output;
 use crate::secret::eprint_line;
 
@@ -19,10 +20,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Arguments of `keystead token`.
 #[derive(Args)]
 pub struct TokenArguments {
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL_KMS or
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL_KMS, the profile's or
     /// http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
     /// Duration of the token in seconds, from 900 to 129600; of a session, the token lasts as long as
     /// the session.
     #[arg(long, default_value_t = 43_200, value_name = "SECONDS")]
@@ -30,8 +33,11 @@ pub struct TokenArguments {
 }
 
 pub async fn run(arguments: TokenArguments) -> Result<()> {
-    let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
-    let endpoint = arguments.endpoint_url.or(named);
+    arguments.profile.select();
+    let endpoint = match arguments.endpoint_url {
+        None => settings::separate_sts_endpoint()?.map(|url| url.to_string()),
+        given => given,
+    };
     let client = Client::from_environment(endpoint.as_deref()).await?;
     let own = client.credentials();
     if let Some(token) = &own.session_token {

@@ -18,6 +18,7 @@ use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{KeyArn, KeyId};
 use rustls::version::{TLS12, TLS13};
 
+use crate::arguments::ProfileArguments;
 use crate::logging;
 use crate::output::print_line;
 use crate::secret::harden_process;
@@ -67,12 +68,15 @@ pub struct XksArguments {
     /// The key store's XksProxyUriPath.
     #[arg(long, default_value = keystead_xks::BASE_PATH, value_parser = parse_uri_path, value_name = "PATH")]
     uri_path: String,
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
 }
 
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
+    arguments.profile.select();
     logging::install(true);
     let (mut signals, mut hangups) = (ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();

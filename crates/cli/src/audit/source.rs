@@ -10,7 +10,7 @@ use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::AuditRequest;
 use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_audit_client::Transport;
-use keystead_aws_client::{Client, error_code};
+use keystead_aws_client::{Client, error_code, settings};
 use serde_json::Value;
 
 use super::files::Files;
@@ -30,15 +30,18 @@ pub struct SourceArguments {
     /// Ask this endpoint with AWS credentials, for the records of their account.
     #[arg(long, value_name = "URL", conflicts_with_all = NODE_OPTIONS)]
     endpoint_url: Option<String>,
+    /// Ask with the credentials of this AWS profile, for the records of their account.
+    #[arg(long, value_name = "NAME", conflicts_with_all = NODE_OPTIONS)]
+    profile: Option<String>,
 }
 
 #[derive(Args)]
 pub struct FileArguments {
     /// Read a plain audit file of any release, an export in JSON or a delivered file, also in gzip or zstd; may be repeated.
-    #[arg(long = "file", value_name = "FILE", num_args = 1.., conflicts_with_all = NODE_OPTIONS, conflicts_with = "endpoint_url")]
+    #[arg(long = "file", value_name = "FILE", num_args = 1.., conflicts_with_all = NODE_OPTIONS, conflicts_with_all = ["endpoint_url", "profile"])]
     files: Vec<PathBuf>,
     /// Read the audit directory of a node, or a copy of it; may be repeated.
-    #[arg(long = "directory", value_name = "DIR", conflicts_with_all = NODE_OPTIONS, conflicts_with = "endpoint_url")]
+    #[arg(long = "directory", value_name = "DIR", conflicts_with_all = NODE_OPTIONS, conflicts_with_all = ["endpoint_url", "profile"])]
     directories: Vec<PathBuf>,
 }
 
@@ -52,13 +55,13 @@ pub enum Source {
 impl SourceArguments {
     /// Without options, and without a node on this machine, uses the endpoint of the environment.
     pub async fn connect(&self) -> Result<Source> {
-        if self.endpoint_url.is_none() {
-            let has_endpoint = ["AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL"]
-                .iter()
-                .any(|name| std::env::var_os(name).is_some());
+        settings::select(self.profile.as_deref(), Some(&self.region.region_name()));
+        if self.endpoint_url.is_none() && self.profile.is_none() {
             match Source::operator(&self.region).await {
                 Err(error)
-                    if has_endpoint && self.region.is_default_node() && is_no_node(&error) =>
+                    if self.region.is_default_node()
+                        && is_no_node(&error)
+                        && settings::endpoint("kms")?.is_some() =>
                 {
                     eprint_line(
                         "No node runs here, so this shows only the account of the AWS credentials.",
@@ -67,9 +70,7 @@ impl SourceArguments {
                 connected => return connected,
             }
         }
-        let client = Client::from_environment(self.endpoint_url.as_deref()).await?;
-        let region = self.region.region_name();
-        Ok(Source::Account(client.with_region(Some(&*region).filter(|name| !name.is_empty()))))
+        Client::from_environment(self.endpoint_url.as_deref()).await.map(Source::Account)
     }
 
     pub async fn open(

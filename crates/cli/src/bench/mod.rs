@@ -14,6 +14,7 @@ use keystead_aws_client::{Client, json_string_field};
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::arguments::ProfileArguments;
 use crate::output::OutputFormat;
 use crate::signals;
 use load::Load;
@@ -32,9 +33,11 @@ pub struct BenchArguments {
     #[arg(value_enum, default_value_t = Operation::Encrypt)]
     operation: Operation,
     /// Endpoint of the service; repeat it to spread the connections over several nodes. Default:
-    /// AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Vec<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
     /// Number of connections; each has one call in progress.
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=1000))]
     connections: u32,
@@ -59,6 +62,7 @@ pub struct BenchArguments {
 }
 
 pub async fn run(arguments: BenchArguments) -> Result<()> {
+    arguments.profile.select();
     if arguments.operation == Operation::GenerateDataKey && arguments.bytes > MAX_DATA_KEY_BYTES {
         bail!("--bytes: a data key has at most {MAX_DATA_KEY_BYTES} bytes");
     }

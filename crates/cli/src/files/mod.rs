@@ -13,7 +13,7 @@ use keystead_aws_client::{Client, error_code};
 use keystead_esdk::{Decryptor, EncryptionContext, Encryptor};
 use tokio::task::spawn_blocking;
 
-use crate::arguments::parse_pair;
+use crate::arguments::{ProfileArguments, parse_pair};
 use crate::input_file::{self, named};
 use crate::output::escape_controls;
 use crate::output_file::{OutputFile, descriptor_of};
@@ -68,13 +68,16 @@ struct CommonArguments {
     /// Replace the output file if it exists.
     #[arg(long)]
     force: bool,
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
 }
 
 pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
     let EncryptArguments { file, keys, context, sign, out, common } = arguments;
+    common.profile.select();
     let out = output_path(out, file.as_deref(), |file| file.with_added_extension(EXTENSION))?;
     ensure!(
         out.is_some() || !stdout().is_terminal(),
@@ -94,6 +97,7 @@ pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
 
 pub async fn decrypt(arguments: DecryptArguments) -> Result<()> {
     let DecryptArguments { file, keys, context, out, common } = arguments;
+    common.profile.select();
     let out = output_path(out, file.as_deref(), |file| match file.extension() {
         Some(extension) if extension == EXTENSION => file.with_extension(""),
         _ => file.with_added_extension("decrypted"),

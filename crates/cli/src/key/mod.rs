@@ -14,7 +14,7 @@ use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
 
-use crate::arguments::{AdminKeyArguments, parse_pair};
+use crate::arguments::{AdminKeyArguments, ProfileArguments, parse_pair};
 use crate::audit::usage;
 use crate::output::{self, OutputFormat};
 use crate::{erasure, import, withdraw};
@@ -23,9 +23,11 @@ use state::KeyName;
 /// Arguments of `keystead key`.
 #[derive(Args)]
 pub struct KeyArguments {
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, global = true, value_name = "URL")]
     endpoint_url: Option<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -128,6 +130,7 @@ enum KeyCommand {
 }
 
 pub async fn run(arguments: KeyArguments) -> Result<()> {
+    arguments.profile.select();
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
     let json = arguments.output == OutputFormat::Json;
     match arguments.command {

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::Args;
 use keystead_aws_client::profile::Profile;
-use keystead_aws_client::sts::RoleToAssume;
 use zeroize::Zeroizing;
 
 use crate::credentials::RoleArguments;
@@ -39,6 +38,7 @@ pub struct LoginArguments {
 pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
+    let role = arguments.role.into_role(Some(&arguments.profile))?;
     let read_secret = |path: &PathBuf| {
         let secret = keystead_text_file::read(path).map(Zeroizing::new);
         let secret = secret.with_context(|| format!("read {}", path.display()));
@@ -47,7 +47,7 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     let secret = arguments.client_secret_file.as_ref().map(read_secret).transpose()?;
     let issuer = Issuer::discover(&arguments.issuer).await?;
     let token = issuer.sign_in(&arguments.client_id, secret, &arguments.scope).await?;
-    let credentials = RoleToAssume::from(arguments.role).assume(&token).await?;
+    let credentials = role.assume(&token).await?;
     profile.save_credentials(&credentials)?;
     let until = credentials["Expiration"].as_str().unwrap_or_default();
     output::print_escaped(&format!("Profile {} is signed in until {until}.", arguments.profile))

@@ -8,9 +8,11 @@ mod target;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use http::Uri;
+use keystead_aws_client::transport::is_of_aws;
 use keystead_aws_client::{Client, error_code};
 use serde_json::json;
 
+use crate::arguments::ProfileArguments;
 use crate::output::{print_escaped, print_line, print_table};
 use crate::secret::confirm;
 use plan::{Action, Step};
@@ -27,7 +29,7 @@ pub struct MigrateArguments {
     /// Endpoint of the old service, such as https://kms.eu-central-1.amazonaws.com.
     #[arg(long, value_name = "URL")]
     from: Uri,
-    /// Profile in the shared credentials file with an access key of the old service.
+    /// Profile with the credentials for the old service.
     #[arg(long, value_name = "PROFILE")]
     from_profile: String,
     /// Region of the old service; default: that in the name of an AWS endpoint, else AWS_REGION.
@@ -42,22 +44,24 @@ pub struct MigrateArguments {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
-    /// Endpoint of Keystead; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    /// Endpoint of Keystead; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
+    #[command(flatten)]
+    profile: ProfileArguments,
 }
 
 pub async fn run(arguments: MigrateArguments) -> Result<()> {
+    arguments.profile.select();
     let MigrateArguments { from, from_profile, from_region, keys, .. } = &arguments;
     ensure!(from.scheme().is_some(), "--from needs https:// or http://");
     let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;
-    let of_host =
-        from.host().filter(|host| host.contains(".amazonaws.com") || host.ends_with(".api.aws"));
+    let of_host = from.host().filter(|_| is_of_aws(from));
     let of_host = of_host.and_then(|host| {
         host.split('.').find(|part| part.parse::<keystead_types::Region>().is_ok())
     });
     let region = from_region.as_deref().or(of_host).unwrap_or(client.region()).to_owned();
-    let source = Source::new(Client::of_profile(from_profile, from.clone(), &region)?)?;
+    let source = Source::new(Client::of_profile(from_profile, from.clone(), &region).await?)?;
     let endpoint = client.endpoint().clone();
     let target =
         Target::read(client).await.with_context(|| format!("read the keys at {endpoint}"))?;

@@ -1,0 +1,134 @@
+//! Finds the credentials of a profile, in the order of the `aws` command.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use http::Uri;
+
+use crate::client::Client;
+use crate::credentials::Credentials;
+use crate::shared_files::{Section, SharedFiles, config_path, credentials_path, variable};
+use crate::sts::{self, DEFAULT_SESSION_NAME, RoleToAssume};
+
+/// The settings of profiles that only AWS can serve.
+const AWS_SIGN_INS: [&str; 3] = ["sso_session", "sso_start_url", "login_session"];
+const EXPORT_ADVICE: &str =
+    "use a profile with `credential_process = aws configure export-credentials --profile NAME`";
+
+pub(crate) struct CredentialChain<'a> {
+    pub(crate) files: SharedFiles,
+    /// Where roles are assumed. `None` stands for AWS's STS, which is never called.
+    pub(crate) sts: Option<Uri>,
+    pub(crate) region: &'a str,
+}
+
+impl CredentialChain<'_> {
+    /// With `use_variables`, those of a web identity come before the profile's own credentials.
+    pub(crate) async fn find(&self, name: &str, use_variables: bool) -> Result<Credentials> {
+        let (mut name, mut roles) = (name.to_owned(), Vec::<(String, Section)>::new());
+        let mut credentials = loop {
+            let profile = self.files.profile(&name).unwrap_or_default();
+            // A source profile gives its access key, not its role. So it can be its own source.
+            let gives_key = !roles.is_empty() && profile.get("aws_access_key_id").is_some();
+            let is_web_identity = profile.get("web_identity_token_file").is_some();
+            if gives_key || is_web_identity || profile.get("role_arn").is_none() {
+                let use_variables = use_variables && roles.is_empty();
+                let found = self.own_credentials(&name, &profile, use_variables).await?;
+                break found.ok_or_else(|| self.missing_error(&name))?;
+            }
+            let is_new = roles.iter().all(|(seen, _)| *seen != name);
+            ensure!(is_new, "source_profile leads back to profile {name}");
+            let source = source_profile(&profile).with_context(|| format!("profile {name}"))?;
+            roles.push((name, profile));
+            let Some(source) = source else {
+                break Credentials::from_variables()?.context(
+                    "credential_source is Environment, but AWS_ACCESS_KEY_ID is not set",
+                )?;
+            };
+            name = source;
+        };
+        for (name, role) in roles.iter().rev() {
+            let assumed = self.assume_role(credentials, role).await;
+            credentials = assumed.with_context(|| format!("assume the role of profile {name}"))?;
+        }
+        Ok(credentials)
+    }
+
+    async fn own_credentials(
+        &self,
+        name: &str,
+        profile: &Section,
+        use_variables: bool,
+    ) -> Result<Option<Credentials>> {
+        let setting = |setting: &str| {
+            let named = variable(&format!("AWS_{}", setting.to_uppercase()));
+            named.filter(|_| use_variables).or_else(|| profile.get(setting).map(str::to_owned))
+        };
+        if let Some((role_arn, file)) = setting("role_arn").zip(setting("web_identity_token_file"))
+        {
+            let (endpoint, session_name) = (self.sts()?, setting("role_session_name"));
+            let role = RoleToAssume { role_arn, endpoint, session_name, duration_seconds: None };
+            let found = role.assume_with_token_file(Path::new(&file)).await?;
+            return Credentials::from_json(&found).map(Some);
+        }
+        let in_file = self.files.in_credentials(name).and_then(Credentials::from_section);
+        let found = match (in_file, profile.get("credential_process")) {
+            (Some(found), _) => Some(found),
+            (None, Some(command)) => Some(Credentials::from_process(command).await),
+            (None, None) => {
+                self.files.in_config("profile", name).and_then(Credentials::from_section)
+            }
+        };
+        found.transpose().with_context(|| format!("profile {name}"))
+    }
+
+    async fn assume_role(&self, source: Credentials, role: &Section) -> Result<Credentials> {
+        let client = Client::new(self.sts()?, self.region, source);
+        ensure!(role.get("mfa_serial").is_none(), "it has mfa_serial, and Keystead has no MFA");
+        let fields = [
+            ("RoleArn", role.get("role_arn")),
+            ("RoleSessionName", role.get("role_session_name").or(Some(DEFAULT_SESSION_NAME))),
+            ("ExternalId", role.get("external_id")),
+            ("DurationSeconds", role.get("duration_seconds")),
+        ];
+        let fields =
+            Vec::from_iter(fields.iter().filter_map(|(name, value)| Some((*name, (*value)?))));
+        let response = client.call_sts("AssumeRole", &fields).await?;
+        Credentials::from_json(&sts::parse_credentials(client.endpoint(), &response)?)
+    }
+
+    fn sts(&self) -> Result<Uri> {
+        self.sts
+            .clone()
+            .with_context(|| format!("keystead assumes no role at AWS; {EXPORT_ADVICE}"))
+    }
+
+    fn missing_error(&self, name: &str) -> anyhow::Error {
+        let [credentials, config] = [credentials_path(), config_path()]
+            .map(|path| path.map_or_else(|why| format!("({why})"), |at| at.display().to_string()));
+        match self.files.profile(name) {
+            Some(profile) if AWS_SIGN_INS.iter().any(|one| profile.get(one).is_some()) => anyhow!(
+                "profile {name} signs in at AWS. For Keystead, use `keystead login`; for AWS, \
+                 {EXPORT_ADVICE}"
+            ),
+            _ if name == "default" => anyhow!(
+                "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
+                 or write the profile [default] to {credentials}"
+            ),
+            Some(_) => anyhow!("profile {name} has no access key, role or credential_process"),
+            None => {
+                anyhow!("there is no [{name}] in {credentials}, nor [profile {name}] in {config}")
+            }
+        }
+    }
+}
+
+/// Returns the profile whose credentials assume a role, or `None` for those of the variables.
+fn source_profile(role: &Section) -> Result<Option<String>> {
+    match (role.get("source_profile"), role.get("credential_source")) {
+        (Some(name), None) => Ok(Some(name.to_owned())),
+        (None, Some(source)) if source.eq_ignore_ascii_case("Environment") => Ok(None),
+        (None, Some(source)) => bail!("credential_source can only be Environment, not {source}"),
+        _ => bail!("role_arn needs either source_profile or credential_source"),
+    }
+}
