@@ -257,3 +257,14 @@ def test_names_of_profiles(world, tmp_path):
     world.answers(world.signed_in())
     for name in ("", "a b", "a]\nb"):
         world.refused(tmp_path, "invalid profile name", "--profile", name)
+
+
+@pytest.mark.parametrize(("claims", "name"), [({}, SUBJECT), ({"role_session_name": "ada"}, "ada")])
+def test_the_session_is_named_after_the_person(world, tmp_path, monkeypatch, claims, name):
+    world.answers(world.signed_in(preferred_username="boss", **claims))
+    assert world.login(tmp_path).returncode == 0
+    for variable, value in world.environment(tmp_path).items():
+        monkeypatch.setenv(variable, value)
+    session = boto3.session.Session(profile_name="keystead", region_name=REGION)
+    who = session.client("sts", endpoint_url=world.server.endpoint).get_caller_identity()["Arn"]
+    assert who.endswith(f"/people/{name}")

@@ -1,4 +1,4 @@
-"""Lists, booleans and numbers of a token count in trust policies, and a claim can name the session."""
+"""Lists, booleans and numbers count in trust policies. A claim can name the session."""
 
 import json
 import uuid
@@ -76,3 +76,10 @@ def test_the_report_names_the_roles_to_check(provider):
     report = json.loads(provider.server.run("report", "--output", "json").stdout)
     found = [one for one in report["TestedClaims"] if one["RoleArn"] in (tested, other)]
     assert found == [{"RoleArn": tested, "ConditionKey": f"{ISSUER.name.lower()}:groups"}]
+
+
+def test_the_request_cannot_rename_the_session(provider):
+    role, claim = provider.role(), "https://aws.amazon.com/role_session_name"
+    assert provider.outcome(role, {claim: "ada"}) == "OK"
+    assert provider.outcome(role, {claim: "ada"}, name="Ada") == "ValidationError"
+    assert provider.outcome(role, {claim: "a d a"}) == "InvalidIdentityToken"

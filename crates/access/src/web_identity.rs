@@ -47,7 +47,7 @@ impl WebIdentityContext<'_> {
 }
 
 /// Derives a session name from a subject, replacing characters that are not allowed.
-fn session_name(subject: &str) -> String {
+pub fn session_name(subject: &str) -> String {
     let fit = |c: char| if c.is_ascii_alphanumeric() || "_+=,.@-".contains(c) { c } else { '-' };
     let name: String = subject.chars().take(64).map(fit).collect();
     if name.len() < 2 { format!("{name}--") } else { name }
@@ -98,6 +98,20 @@ impl<'a> WebIdentity<'a> {
             audience.ok_or_else(|| messages::invalid_identity_token("Incorrect token audience"))?;
         let audience = audience.to_owned();
         Ok(Self { provider, claims, audience })
+    }
+
+    /// Refuses another session name than the token's, so that people cannot choose theirs.
+    pub fn check_session_name(&self, requested: Option<&str>) -> Result<(), Fault> {
+        let claims = self.claims.session_claims().map_err(messages::invalid_identity_token)?;
+        match claims.session_name {
+            Some(claimed) if claimed != session_name(&claimed) => {
+                Err(messages::invalid_identity_token(TokenError::InvalidClaim("role_session_name")))
+            }
+            Some(claimed) if requested.is_some_and(|name| name != claimed) => {
+                Err(messages::session_name_differs(claimed))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns a new role session and its principal, if the role's trust policy allows the request.

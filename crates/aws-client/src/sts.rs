@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use http::{Request, Response, Uri};
 use http_body_util::Full;
@@ -40,16 +42,28 @@ impl RoleToAssume {
 
     fn encode_form(&self, token: &str) -> String {
         let seconds = self.duration_seconds.map(|seconds| seconds.to_string());
+        let name = self.session_name.clone().or_else(|| claimed_session_name(token));
         let parameters = [
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),
             ("RoleArn", &self.role_arn),
-            ("RoleSessionName", self.session_name.as_deref().unwrap_or(DEFAULT_SESSION_NAME)),
+            ("RoleSessionName", name.as_deref().unwrap_or(DEFAULT_SESSION_NAME)),
             ("WebIdentityToken", token),
         ];
         let duration = seconds.as_deref().map(|seconds| ("DurationSeconds", seconds));
         encode_form(parameters.into_iter().chain(duration))
     }
+}
+
+/// Returns the only session name that STS accepts with this token, if it has one.
+pub fn claimed_session_name(token: &str) -> Option<String> {
+    let names = ["https://aws.amazon.com/role_session_name", "role_session_name"];
+    names.iter().find_map(|name| unverified_claim(token, name))
+}
+
+pub fn unverified_claim(token: &str, name: &str) -> Option<String> {
+    let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    Some(serde_json::from_slice::<Value>(&payload).ok()?.get(name)?.as_str()?.to_owned())
 }
 
 /// Sends a request to STS. An error response becomes a [`ServiceError`].

@@ -19,7 +19,7 @@ pub struct RoleArguments {
     /// Endpoint of the service; default: the profile's.
     #[arg(long, alias = "endpoint-url", env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
     endpoint: Option<Uri>,
-    /// Role session name.
+    /// Role session name; default: that in the token, else its subject for `login`, else keystead.
     #[arg(long, env = "AWS_ROLE_SESSION_NAME", value_name = "NAME")]
     session_name: Option<String>,
     /// Duration of the credentials in seconds.

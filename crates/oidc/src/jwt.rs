@@ -176,7 +176,7 @@ pub struct SessionClaims {
     pub tags: Vec<(String, String)>,
     pub transitive_tag_keys: Vec<String>,
     pub source_identity: Option<String>,
-    /// The session name to use if the request has none.
+    /// The session name. A request cannot name another one.
     pub session_name: Option<String>,
 }
 

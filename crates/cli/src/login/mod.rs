@@ -6,7 +6,9 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use keystead_access::web_identity::session_name;
 use keystead_aws_client::profile::Profile;
+use keystead_aws_client::sts::{claimed_session_name, unverified_claim};
 use zeroize::Zeroizing;
 
 use crate::credentials::RoleArguments;
@@ -38,7 +40,7 @@ pub struct LoginArguments {
 pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
-    let role = arguments.role.into_role(Some(&arguments.profile))?;
+    let mut role = arguments.role.into_role(Some(&arguments.profile))?;
     let read_secret = |path: &PathBuf| {
         let secret = keystead_text_file::read(path).map(Zeroizing::new);
         let secret = secret.with_context(|| format!("read {}", path.display()));
@@ -47,6 +49,9 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     let secret = arguments.client_secret_file.as_ref().map(read_secret).transpose()?;
     let issuer = Issuer::discover(&arguments.issuer).await?;
     let token = issuer.sign_in(&arguments.client_id, secret, &arguments.scope).await?;
+    // People can often choose their own `preferred_username` or `email`, but not their subject.
+    let subject = unverified_claim(&token, "sub").as_deref().map(session_name);
+    role.session_name = role.session_name.or_else(|| claimed_session_name(&token)).or(subject);
     let credentials = role.assume(&token).await?;
     profile.save_credentials(&credentials)?;
     let until = credentials["Expiration"].as_str().unwrap_or_default();

@@ -56,6 +56,7 @@ fn respond(
     // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
     call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
+    identity.check_session_name(input.role_session_name.as_deref())?;
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
         event.additional_data_mut().keystead_decision = Some(why.to_string())
     })?;
