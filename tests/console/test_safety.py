@@ -46,7 +46,7 @@ def test_other_hosts_and_origins_are_refused(console, kms, alias):
     assert disable().status == 403
     for origin in ("null", "http://example.invalid", "http://127.0.0.1:1"):
         assert disable(Origin=origin).status == 403
-    assert ask(f"{base}change?id={alias}&action=disable", Cookie=cookie).status == 200
+    assert ask(f"{base}change?id={alias}&action=disable&once=1", Cookie=cookie).status == 200
     assert kms.describe_key(KeyId=alias)["KeyMetadata"]["Enabled"]
     assert disable(Origin=own).status == 303
     assert not kms.describe_key(KeyId=alias)["KeyMetadata"]["Enabled"]
@@ -90,6 +90,15 @@ def test_a_confirmation_counts_once(tab, kms, alias, arn):
     confirmation = tab.page.content()
     tab.press("Confirm")
     tab.page.set_content(confirmation)
+    tab.press("Confirm")
+    assert "confirmed before" in tab.text
+    assert len(kms.list_key_rotations(KeyId=arn)["Rotations"]) == 1
+
+
+def test_back_and_confirm_changes_nothing(tab, kms, alias, arn):
+    tab.open("change", id=alias, action="rotate")
+    tab.press("Confirm")
+    tab.page.go_back()
     tab.press("Confirm")
     assert "confirmed before" in tab.text
     assert len(kms.list_key_rotations(KeyId=arn)["Rotations"]) == 1

@@ -10,7 +10,7 @@ use keystead_types::{AliasName, lower_hex};
 use serde_json::json;
 
 use super::key::usage_of;
-use super::visit::{Notice, Outcome, Part, Visit};
+use super::visit::{Answer, Notice, Outcome, Part, Visit};
 use crate::change::{Change, new_alias};
 use crate::form::{Form, key_link};
 use crate::problem::Problem;
@@ -23,8 +23,6 @@ struct Confirmation<'a> {
     change: &'a Change,
     form: &'a Form,
     back: String,
-    /// Tells this confirmation from all others.
-    once: String,
     /// Set if the change stops the use of the key.
     usage: Option<Part<Usage>>,
     last_use: Option<u64>,
@@ -32,16 +30,20 @@ struct Confirmation<'a> {
 
 pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
     let (change, key) = read_change(visit).await?;
+    // The address has the confirmation's id, so the browser's Back button gets no new one.
+    if visit.form.get("once").is_empty() {
+        let once = lower_hex(&random::bytes::<8>().map_err(anyhow::Error::from)?);
+        return Ok(Answer::Redirect(visit.form.link_with("change", "once", &once)));
+    }
     let usage = match &key {
         Some(key) if change.stops_use => Some(usage_of(visit, key).await),
         _ => None,
     };
     let back = key.as_ref().map_or("keys".to_owned(), |key| key_link(&key.summary.arn));
-    let once = lower_hex(&random::bytes::<8>().map_err(anyhow::Error::from)?);
     let last_use = key.and_then(|key| key.summary.last_use?.time);
     visit.show(
         &change.title,
-        &Confirmation { change: &change, form: &visit.form, back, once, usage, last_use },
+        &Confirmation { change: &change, form: &visit.form, back, usage, last_use },
     )
 }
 
