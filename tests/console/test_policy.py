@@ -1,5 +1,6 @@
 """The policy editor, and the way from a denial to its remedy."""
 
+import hashlib
 import json
 
 import pytest
@@ -73,8 +74,9 @@ def test_a_lockout_is_refused(tab, kms, alias, arn):
     preview(tab, lockout)
     assert "lock you out" in tab.text and not can_save(tab)
     preview(tab, before)
-    saved = tab.page.locator("input[name=policy]")
-    saved.evaluate("(field, text) => field.value = text", json.dumps(lockout))
+    tab.page.locator("textarea").fill(json.dumps(lockout))
+    digest = hashlib.sha256(json.dumps(lockout).encode()).hexdigest()
+    tab.page.locator("[name=previewed]").evaluate("(field, text) => field.value = text", digest)
     tab.press(SAVE)
     assert "in the future" in tab.text and stored(kms, arn) == before
 
@@ -144,3 +146,16 @@ def test_a_remedy_for_one_encryption_context(tab, node, alias):
     assert user.client().encrypt(KeyId=alias, Plaintext=b"x", EncryptionContext=context)
     with pytest.raises(ClientError):
         user.client().encrypt(KeyId=alias, Plaintext=b"x")
+
+
+def test_an_edit_after_the_preview_gets_a_new_preview(tab, node, kms, alias, arn):
+    before, user = stored(kms, arn), new_user(node)
+    edited = policy(statement(), allows(user, "kms:Decrypt"))
+    tab.open("policy", id=alias)
+    preview(tab, policy(statement(), allows(user, "kms:Encrypt")))
+    tab.page.locator("textarea").fill(json.dumps(edited, indent=2))
+    tab.press(SAVE)
+    assert "Nothing was saved" in tab.text and stored(kms, arn) == before
+    tab.check()
+    tab.press(SAVE)
+    assert stored(kms, arn) == edited

@@ -2,7 +2,9 @@
 
 use askama::Template;
 use keystead_aws_client::error_code;
+use keystead_crypto::digest::sha256;
 use keystead_review_api::{KeyDetails, KeyPolicy, action};
+use keystead_types::lower_hex;
 use serde_json::json;
 
 use super::visit::{Allowed, Notice, Outcome, Visit};
@@ -25,6 +27,8 @@ struct Editor<'a> {
     version: &'a str,
     /// Whether the user has asked what the text would change.
     is_submitted: bool,
+    /// Whether the user wanted to save another text than the previewed one.
+    is_edited: bool,
     preview: Option<Preview>,
     /// Why the cluster refused the text.
     refusal: Option<String>,
@@ -42,6 +46,7 @@ impl<'a> Editor<'a> {
             text: readable(&current.text),
             version: &current.version,
             is_submitted: false,
+            is_edited: false,
             preview: None,
             refusal: None,
         })
@@ -60,6 +65,11 @@ impl<'a> Editor<'a> {
             && !self.is_outdated()
             && self.refusal.is_none()
             && self.key.allows("kms:PutKeyPolicy")
+    }
+
+    /// Ignores the kind of line ends, which browsers change.
+    fn digest(&self) -> String {
+        lower_hex(&sha256(self.text.replace("\r\n", "\n").as_bytes()))
     }
 
     fn command(&self) -> String {
@@ -109,7 +119,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Outcome {
     if form.get("step") != "overwrite" {
         editor.version = form.get("version");
     }
-    if form.get("step") != "save" || editor.is_outdated() {
+    editor.is_edited = form.get("step") == "save" && form.get("previewed") != editor.digest();
+    if form.get("step") != "save" || editor.is_edited || editor.is_outdated() {
         return editor.show_preview(visit).await;
     }
     let input = json!({ "KeyId": key.summary.arn, "PolicyName": "default", "Policy": editor.text });
