@@ -102,6 +102,10 @@ def test_pages_have_each_key_once():
 
         assert search("") == ids[:70] + sorted(ids[70:])
         assert search("app") == search("alias/app-old") == search("OLD") == ids[:70]
+        kms.create_alias(AliasName="alias/old", TargetKeyId=ids[70])
+        kms.update_key_description(KeyId=ids[71], Description="An old app")
+        assert search("old") == [ids[70], *ids[:70], ids[71]]
+        assert search("app") == [*ids[:70], ids[71]]
 
 
 def test_only_the_named_version_of_a_policy_is_replaced(own):

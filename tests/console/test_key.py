@@ -68,9 +68,9 @@ def test_search_and_filters(tab, kms, alias, arn):
         tab.open("keys", **fields)
         return tab.page.locator("tbody th a").all_inner_texts()
 
-    for text in (alias, alias[6:14], arn):
+    for text in (alias, arn):
         assert found(q=text) == [alias]
-    assert found(q=alias[8:]) == [alias, other]
+    assert found(q=alias[6:14]) == found(q=alias[8:]) == [alias, other]
     assert found(q=alias[8:], state="Disabled") == [other]
     tab.check()
     assert found(q=alias, usage="SIGN_VERIFY") == [] and "No key matches" in tab.text

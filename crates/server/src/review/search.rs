@@ -14,6 +14,10 @@ use super::reviewer::{Reviewer, parse_marker};
 
 const PAGE_KEYS: usize = 50;
 const MAX_SEARCHED: usize = 20_000;
+/// How many other keys a page looks at after those whose alias begins with the text.
+const MAX_SEARCHED_AFTER_ALIASES: usize = 200;
+/// Begins the markers of those other keys.
+const OTHERS: char = '+';
 const ALIAS_PREFIX: &str = "alias/";
 
 /// A place in the order, which is also the marker of the next page, and the key if it is listed there.
@@ -23,20 +27,21 @@ type Places<'v> = Box<dyn Iterator<Item = Place<'v>> + 'v>;
 pub(super) fn search(reviewer: &mut Reviewer<'_>, input: &SearchKeys) -> Result<KeyPage, Fault> {
     reviewer.require("kms:ListKeys", "*")?;
     let (text, sees_aliases) = (input.text.trim(), reviewer.may_in_account("kms:ListAliases", "*"));
-    let by_name = find_by_id(reviewer, text).map(Ok).or_else(|| {
-        sees_aliases.then(|| find_by_alias(reviewer.view, reviewer.account, text, &input.marker))?
-    });
-    let (places, part) = match by_name {
-        Some(places) => (places?, String::new()),
-        None => (
-            all_keys(reviewer.view, reviewer.account, sees_aliases, &input.marker)?,
-            text.to_lowercase(),
-        ),
+    let (view, account, marker) = (reviewer.view, reviewer.account, input.marker.as_str());
+    let start = alias_start(view, account, text, marker).filter(|_| sees_aliases);
+    let (places, part) = match (find_by_id(reviewer, text), start) {
+        (Some(places), _) => (places, String::new()),
+        (None, Some(start)) => (aliases_first(view, account, start, marker)?, text.to_lowercase()),
+        (None, None) => (all_keys(view, account, sees_aliases, marker)?, text.to_lowercase()),
     };
     let (mut page, mut places) = (KeyPage::default(), places.enumerate().peekable());
+    let mut after_aliases = 0;
     while let Some((count, (marker, key))) = places.next() {
         page.keys.extend(key.and_then(|key| summary_if_matches(reviewer, key, input, &part)));
-        if page.keys.len() == PAGE_KEYS || count == MAX_SEARCHED || reviewer.is_at_limit() {
+        after_aliases +=
+            usize::from(marker.starts_with(OTHERS) && !input.marker.starts_with(OTHERS));
+        let has_searched = count == MAX_SEARCHED || after_aliases == MAX_SEARCHED_AFTER_ALIASES;
+        if page.keys.len() == PAGE_KEYS || has_searched || reviewer.is_at_limit() {
             page.next_marker = places.peek().map(|_| marker);
             break;
         }
@@ -50,30 +55,44 @@ fn find_by_id<'v>(reviewer: &Reviewer<'v>, text: &str) -> Option<Places<'v>> {
     Some(Box::new(std::iter::once((String::new(), key))))
 }
 
-/// Returns `None` if no alias begins with the text.
-fn find_by_alias<'v>(
-    view: &'v View,
-    account: AccountId,
-    text: &str,
-    marker: &str,
-) -> Option<Result<Places<'v>, Fault>> {
+/// Returns the text as the start of an alias, if some alias begins with it, or did on an earlier page.
+fn alias_start(view: &View, account: AccountId, text: &str, marker: &str) -> Option<AliasName> {
     let start = format!("{ALIAS_PREFIX}{}", text.strip_prefix(ALIAS_PREFIX).unwrap_or(text));
     let start: AliasName = start.parse().ok()?;
-    let exact = view.alias(account, &start);
-    let longer = view.aliases_of(account, Some(&start)).next();
-    exact.or(longer.filter(|alias| alias.name.as_str().starts_with(start.as_str())))?;
-    Some(parse_marker::<AliasName>(marker).map(|after| {
-        let rest = view.aliases_of(account, Some(after.as_ref().unwrap_or(&start)));
-        let aliases = exact.filter(|_| after.is_none()).into_iter().chain(rest);
-        let has_start = move |name: &AliasName| name.as_str().starts_with(start.as_str());
-        let is_in_range = has_start.clone();
-        let places = aliases.take_while(move |alias| is_in_range(&alias.name)).map(move |alias| {
-            let is_first =
-                view.aliases_of_key(alias.target).find(|name| has_start(name)) == Some(&alias.name);
-            (alias.name.to_string(), view.key(&alias.target).filter(|_| is_first))
-        });
-        Box::new(places) as Places<'v>
-    }))
+    let first =
+        view.alias(account, &start).or_else(|| view.aliases_of(account, Some(&start)).next());
+    let is_found = first.is_some_and(|alias| alias.name.as_str().starts_with(start.as_str()));
+    (is_found || marker.starts_with(OTHERS)).then_some(start)
+}
+
+/// Returns the keys with an alias that begins with `start`, and then all others.
+fn aliases_first<'v>(
+    view: &'v View,
+    account: AccountId,
+    start: AliasName,
+    marker: &str,
+) -> Result<Places<'v>, Fault> {
+    let prefix = start.to_string();
+    let has_start = move |name: &AliasName| name.as_str().starts_with(&prefix);
+    let (is_in_range, was_listed) = (has_start.clone(), has_start.clone());
+    let among_others = marker.strip_prefix(OTHERS);
+    let others = all_keys(view, account, true, among_others.unwrap_or_default())?;
+    let others = others.map(move |(marker, key)| {
+        let key = key.filter(|key| !view.aliases_of_key(key.id).any(&was_listed));
+        (format!("{OTHERS}{marker}"), key)
+    });
+    if among_others.is_some() {
+        return Ok(Box::new(others));
+    }
+    let after = parse_marker::<AliasName>(marker)?;
+    let rest = view.aliases_of(account, Some(after.as_ref().unwrap_or(&start)));
+    let aliases = view.alias(account, &start).filter(|_| after.is_none()).into_iter().chain(rest);
+    let named = aliases.take_while(move |alias| is_in_range(&alias.name)).map(move |alias| {
+        let is_first =
+            view.aliases_of_key(alias.target).find(|name| has_start(name)) == Some(&alias.name);
+        (alias.name.to_string(), view.key(&alias.target).filter(|_| is_first))
+    });
+    Ok(Box::new(named.chain(others)))
 }
 
 fn all_keys<'v>(
