@@ -134,3 +134,24 @@ def test_an_account_is_not_copied_into_itself(move):
     move.use(CREDENTIALS[ACCOUNT])
     assert "itself" in move.run("--yes", status=1, source=move.target.endpoint)
     assert move.count() == 1
+
+
+def test_a_copy_decides_as_its_original(move):
+    denials = {
+        "own": ("Resource", "{arn}", 400),
+        "pattern": ("Resource", "arn:aws:kms:*:*:key/{id:.8}*", 400),
+        "all-but-own": ("NotResource", "{arn}", 200),
+        "new-account": ("Resource", f"arn:aws:kms:*:{ACCOUNT}:key/*", 200),
+    }
+    for name, (element, resource, _) in denials.items():
+        key = move.old.describe_key(KeyId=move.create(name))["KeyMetadata"]
+        deny = {"Effect": "Deny", "Principal": "*", "Action": "kms:Encrypt"}
+        deny[element] = [resource.format(arn=key["Arn"], id=key["KeyId"])]
+        document = policy(statement(Principal={"AWS": FOREIGN_ROOT}, Resource=key["Arn"]), deny)
+        move.old.put_key_policy(KeyId=key["Arn"], Policy=json.dumps(document))
+    assert "replaces the resource" in move.run("--yes")
+    for name, (_, _, status) in denials.items():
+        for node, account in (move.source, OTHER_ACCOUNT), (move.target, ACCOUNT):
+            access_key, secret = CREDENTIALS[account]
+            body = {"KeyId": f"alias/{name}", "Plaintext": "eA=="}
+            assert node.call("Encrypt", body, access_key=access_key, secret=secret).status == status

@@ -2,6 +2,7 @@
 //! key material.
 
 mod plan;
+mod policy;
 mod source;
 mod target;
 

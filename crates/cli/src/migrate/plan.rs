@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use keystead_aws_client::error_code;
 use keystead_policy::{Document, Kind, NamedPrincipal};
 
+use super::policy;
 use super::source::{Settings, Source, SourceKey};
 use super::target::Target;
 
@@ -93,13 +94,9 @@ async fn decide(
         return Ok((Action::Skip, vec![reason]));
     }
     let (mut settings, mut notes) = (source.settings(key).await?, Vec::new());
-    let old_account = arn.split(':').nth(4).unwrap_or_default();
-    if old_account.len() == 12 && old_account != target.account {
-        let policy = replace_account(&settings.policy, old_account, &target.account);
-        if policy != settings.policy {
-            notes.push(format!("in its policy, {} replaces {old_account}", target.account));
-        }
-        settings.policy = policy;
+    match policy::for_copy(&settings.policy, arn, &target.account, &mut notes) {
+        Ok(policy) => settings.policy = policy,
+        Err(reason) => return Ok((Action::Skip, vec![reason])),
     }
     notes.extend(policy_note(&settings.policy));
     if key.is_external() {
@@ -138,14 +135,6 @@ fn reason_to_skip(key: &SourceKey) -> Option<&'static str> {
         ),
     ];
     reasons.into_iter().find(|(holds, _)| *holds).map(|(_, reason)| reason)
-}
-
-/// Replaces an account id where it is a whole string, or the account of an ARN.
-fn replace_account(policy: &str, old: &str, new: &str) -> String {
-    let replace = |text: String, mark| {
-        text.replace(&format!("{mark}{old}{mark}"), &format!("{mark}{new}{mark}"))
-    };
-    ['"', ':'].into_iter().fold(policy.to_owned(), replace)
 }
 
 async fn differences(target: &Target, key: &SourceKey, id: &str) -> Vec<String> {
