@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Helpers of the scripts that measure. Sourced after lib.sh.
 
-# What is measured is built as a package is, and never with the feature test-clock.
+# What is measured has the release profile, and never the feature test-clock.
 OPTIMISED=(--release --manifest-path "$ROOT/Cargo.toml" --workspace --bins)
 
 # build_optimised: builds the program and the checks with the release profile and exports

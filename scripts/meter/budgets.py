@@ -1,10 +1,12 @@
 """Compares counts with the budgets in budgets.toml."""
 
+import os
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path
 
-FILE = Path(__file__).with_name("budgets.toml")
+# `scripts/bench --packaged` sets the variable.
+FILE = Path(__file__).with_name(os.environ.get("KEYSTEAD_BUDGETS", "budgets.toml"))
 
 
 def read() -> dict[str, dict[str, int]]:
