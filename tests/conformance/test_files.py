@@ -177,7 +177,7 @@ def test_key_encrypt_points_here(shell, key):
 
 
 @pytest.mark.parametrize(
-    "out", ["/dev/stdout >>", "/dev/stdout --force >>", "/dev/fd/3 --force 3>>"]
+    "out", ["/dev/stdout >>", "/dev/stdout --force >>", "/dev/fd/1 --force >>"]
 )
 def test_an_open_descriptor_is_appended_to(shell, node, key, out):
     def decrypt_into(name):
@@ -257,3 +257,11 @@ def test_pairs_in_the_form_of_the_aws_command_get_a_warning(shell, kms, key):
     blob = base64.b64decode(done.stdout)
     opened = kms.decrypt(CiphertextBlob=blob, EncryptionContext={"a": "1,b=2"})
     assert opened["Plaintext"] == b"secret"
+
+
+def test_the_programs_own_descriptors_are_no_output(shell, key):
+    shell.output("encrypt", "--key", key["KeyId"], "report")
+    before = shell.files()
+    for number in range(3, 16):
+        shell.run("decrypt", "report.encrypted", "--force", "--out", f"/dev/fd/{number}")
+        assert shell.files() == before

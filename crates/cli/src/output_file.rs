@@ -31,8 +31,7 @@ struct Target {
 impl OutputFile {
     /// Begins a file with mode 0600, or takes standard output.
     pub fn create(path: Option<&Path>, may_replace: bool) -> Result<Self> {
-        let descriptor = path.and_then(descriptor_of);
-        let Some(path) = path.filter(|_| descriptor != Some(io::stdout().as_raw_fd())) else {
+        let Some(path) = path.filter(|path| !is_standard_output(path)) else {
             return Ok(Self {
                 file: io::stdout().as_fd().try_clone_to_owned()?.into(),
                 target: None,
@@ -41,11 +40,16 @@ impl OutputFile {
         let failed = || format!("write {}", path.display());
         match fs::metadata(path) {
             Ok(about) if about.is_dir() => bail!("{} is a directory", path.display()),
-            Ok(about) if is_stream(&about) || descriptor.is_some() => {
-                let file = OpenOptions::new().append(true).open(path).with_context(failed)?;
+            Ok(about) if is_stream(&about) => {
+                let file = OpenOptions::new().write(true).open(path).with_context(failed)?;
                 return Ok(Self { file, target: None });
             }
             Ok(about) if !about.is_file() => bail!("{} is not a regular file", path.display()),
+            // It may be the input. And opening it again would not move the shell's offset.
+            Ok(about) if descriptor_of(path).is_some() && about.len() > 0 => bail!(
+                "{} stands for an open file with content; use --out - and redirect that",
+                path.display()
+            ),
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(error).with_context(failed);
             }
@@ -114,13 +118,18 @@ impl Target {
     }
 }
 
+pub fn is_standard_output(path: &Path) -> bool {
+    descriptor_of(path) == Some(io::stdout().as_raw_fd())
+}
+
 /// Returns the descriptor for which a path such as `/dev/stdout` stands. Its file may have content
-/// that the shell appends to, so it is never replaced.
-pub fn descriptor_of(path: &Path) -> Option<RawFd> {
-    let own_files = fs::canonicalize(OWN_FILES).ok()?;
+/// that the shell appends to, and that must not be replaced.
+fn descriptor_of(path: &Path) -> Option<RawFd> {
+    let own = [OWN_FILES, "/proc/thread-self/fd"].map(|folder| fs::canonicalize(folder).ok());
     let follow = |link: &PathBuf| Some(folder_of(link).join(fs::read_link(link).ok()?));
     let mut links = std::iter::successors(std::path::absolute(path).ok(), follow).take(MAX_LINKS);
-    let is_own = |link: &PathBuf| fs::canonicalize(folder_of(link)).is_ok_and(|at| at == own_files);
+    let is_own =
+        |link: &PathBuf| fs::canonicalize(folder_of(link)).is_ok_and(|at| own.contains(&Some(at)));
     links.find(is_own)?.file_name()?.to_str()?.parse().ok()
 }
 

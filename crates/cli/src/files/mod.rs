@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 use crate::arguments::{ProfileArguments, parse_pair};
 use crate::input_file::{self, named};
 use crate::output::escape_controls;
-use crate::output_file::{OutputFile, descriptor_of};
+use crate::output_file::{OutputFile, is_standard_output};
 use crate::secret::eprint_line;
 use crate::signals;
 
@@ -140,12 +140,12 @@ fn output_path(
     beside: fn(&Path) -> PathBuf,
 ) -> Result<Option<PathBuf>> {
     let path = match out {
-        Some(out) => named(Some(&out)).map(Path::to_owned),
+        Some(out) => named(Some(&out)).filter(|out| !is_standard_output(out)).map(Path::to_owned),
         None => named(input).map(beside),
     };
     // A named output may replace the input, because it appears only at the end.
-    if path.as_deref().is_none_or(|path| descriptor_of(path).is_some()) {
-        input_file::ensure_is_not_output(input, path.as_deref())?;
+    if path.is_none() {
+        input_file::ensure_is_not_output(input, None)?;
     }
     Ok(path)
 }
@@ -167,7 +167,7 @@ async fn write(
         done = work(writer) => done,
         () = interrupted => bail!("interrupted"),
     };
-    let Some(path) = path.filter(|path| descriptor_of(path).is_none()) else { return done };
+    let Some(path) = path else { return done };
     let name = escape_controls(&path.to_string_lossy());
     done.with_context(|| format!("{name} was not written"))?;
     output.finish()?;
