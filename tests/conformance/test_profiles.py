@@ -175,3 +175,19 @@ def test_other_commands_take_the_profile(values, tmp_path):
     assert b"GenerateDataKey" in home.output("audit", "search", "--key-id", key)
     assert home.output("token")
     assert home.output("bench", "--key", key, "--seconds=1", "--rate=5", "--connections=1")
+
+
+def test_errors_name_the_cause_and_no_token(values, tmp_path):
+    pasted = f"[profile web]\n{ROLE}web_identity_token_file = eyJhbGc.secret"
+    home = Home(tmp_path, values, case(f"[profile p]\nregion = ap-south-1\n{ROOT}{pasted}"))
+    assert b"The Region is ap-south-1" in home.run("key", "list").stderr
+    assert b"no --profile" in home.run("key", "withdraw", "--key-id=1").stderr
+    home.options["profile"] = "web"
+    said = home.run("key", "list").stderr
+    assert b"is a token" in said and b"secret" not in said
+
+
+def test_an_endpoint_in_a_variable_comes_before_the_profiles(values, tmp_path):
+    config = f"{P}{ANN}services = s\n[services s]\nsts =\n  endpoint_url = no such URL"
+    home = Home(tmp_path, values, case(config, AWS_ENDPOINT_URL_KMS="{url}", **NO_URL))
+    assert home.output("token")

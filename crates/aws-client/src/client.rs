@@ -126,8 +126,12 @@ impl Client {
         // Some services put a namespace before the code, and some write `Message`.
         let code =
             json_string_field(&error, "__type").rsplit('#').next().unwrap_or_default().into();
-        let message =
+        let mut message: String =
             error["message"].as_str().unwrap_or(json_string_field(&error, "Message")).into();
+        if message.contains("scoped to a valid region") {
+            let sources = "--region, AWS_REGION and the profile in ~/.aws/config choose it";
+            message = format!("The Region is {}; {sources}. {message}", self.region);
+        }
         Err(ServiceError { code, message }.into())
     }
 

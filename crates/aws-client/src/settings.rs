@@ -57,7 +57,7 @@ pub fn separate_sts_endpoint() -> Result<Option<Uri>> {
     if let Some(url) = variable("AWS_ENDPOINT_URL_STS") {
         return parse_endpoint(&url).map(Some).context("read AWS_ENDPOINT_URL_STS");
     }
-    if variable("AWS_ENDPOINT_URL").is_some() {
+    if variable("AWS_ENDPOINT_URL").or_else(|| variable("AWS_ENDPOINT_URL_KMS")).is_some() {
         return Ok(None);
     }
     let (files, name) = (SharedFiles::read()?, profile_name());

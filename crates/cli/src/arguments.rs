@@ -114,7 +114,7 @@ impl RegionArguments {
 pub struct ProfileArguments {
     /// Profile of ~/.aws/config and ~/.aws/credentials; default: AWS_PROFILE, else default.
     #[arg(long, global = true, value_name = "NAME")]
-    profile: Option<String>,
+    pub profile: Option<String>,
     /// Region to call; default: AWS_REGION, else the profile's, else us-east-1.
     #[arg(long, global = true, value_name = "REGION")]
     region: Option<String>,

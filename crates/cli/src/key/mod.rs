@@ -167,6 +167,11 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::PutPolicy { key, file, plan: true } => {
             policy::plan(client().await?, json, &key, &file).await
         }
+        KeyCommand::ErasureStatus(_) | KeyCommand::Withdraw(_)
+            if arguments.profile.profile.is_some() =>
+        {
+            bail!("this command calls a node as its operator, and takes no --profile")
+        }
         KeyCommand::ErasureStatus(arguments) => erasure::status(json, arguments).await,
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
