@@ -11,16 +11,9 @@ use keystead_sigv4 as sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
-use crate::credential_chain::CredentialChain;
 use crate::credentials::Credentials;
-use crate::settings::{self, parse_endpoint};
-use crate::shared_files::SharedFiles;
 use crate::sts;
-use crate::transport::{
-    MAX_RESPONSE_BYTES, ServiceError, encode_form, is_of_aws, json_string_field, send,
-};
-
-const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
+use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
 
 /// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
 #[derive(Clone)]
@@ -31,31 +24,8 @@ pub struct Client {
 }
 
 impl Client {
-    pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
-        let endpoint = match endpoint {
-            Some(url) => parse_endpoint(url)?,
-            None => settings::endpoint("kms")?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT)),
-        };
-        // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
-        let (region, use_variables) = (settings::region()?, settings::profile_option().is_none());
-        if use_variables && let Some(credentials) = Credentials::from_variables()? {
-            return Ok(Self { endpoint, region, credentials });
-        }
-        let sts = settings::separate_sts_endpoint()?.or_else(|| Some(endpoint.clone()));
-        let chain = CredentialChain { files: SharedFiles::read()?, sts, region: &region };
-        let credentials = Box::pin(chain.find(&settings::profile_name(), use_variables)).await?;
-        Ok(Self { endpoint, region, credentials })
-    }
-
     pub fn new(endpoint: Uri, region: &str, credentials: Credentials) -> Self {
         Self { endpoint, region: region.to_owned(), credentials }
-    }
-
-    /// Creates a client with the credentials of a profile, whatever the environment says.
-    pub async fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
-        let sts = Some(endpoint.clone()).filter(|endpoint| !is_of_aws(endpoint));
-        let chain = CredentialChain { files: SharedFiles::read()?, sts, region };
-        Ok(Self::new(endpoint, region, chain.find(profile, false).await?))
     }
 
     pub fn region(&self) -> &str {

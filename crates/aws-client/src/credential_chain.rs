@@ -1,4 +1,4 @@
-//! Finds the credentials of a profile, in the order of the `aws` command.
+//! Finds the credentials for a client, in the order of the `aws` command.
 
 use std::path::Path;
 
@@ -7,24 +7,53 @@ use http::Uri;
 
 use crate::client::Client;
 use crate::credentials::Credentials;
+use crate::settings::{self, parse_endpoint};
 use crate::shared_files::{Section, SharedFiles, config_path, credentials_path, variable};
 use crate::sts::{self, DEFAULT_SESSION_NAME, RoleToAssume};
+use crate::transport::is_of_aws;
 
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
 /// The settings of profiles that only AWS can serve.
 const AWS_SIGN_INS: [&str; 3] = ["sso_session", "sso_start_url", "login_session"];
 const EXPORT_ADVICE: &str =
     "use a profile with `credential_process = aws configure export-credentials --profile NAME`";
 
-pub(crate) struct CredentialChain<'a> {
-    pub(crate) files: SharedFiles,
+impl Client {
+    /// Creates a client by the options, the variables and the profile of this process.
+    pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
+        let endpoint = match endpoint {
+            Some(url) => parse_endpoint(url)?,
+            None => settings::endpoint("kms")?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT)),
+        };
+        // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
+        let (region, use_variables) = (settings::region()?, settings::profile_option().is_none());
+        if use_variables && let Some(credentials) = Credentials::from_variables()? {
+            return Ok(Self::new(endpoint, &region, credentials));
+        }
+        let sts = settings::separate_sts_endpoint()?.or_else(|| Some(endpoint.clone()));
+        let chain = CredentialChain { files: SharedFiles::read()?, sts, region: &region };
+        let credentials = Box::pin(chain.find(&settings::profile_name(), use_variables)).await?;
+        Ok(Self::new(endpoint, &region, credentials))
+    }
+
+    /// Creates a client with the credentials of a profile, whatever the environment says.
+    pub async fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
+        let sts = Some(endpoint.clone()).filter(|endpoint| !is_of_aws(endpoint));
+        let chain = CredentialChain { files: SharedFiles::read()?, sts, region };
+        Ok(Self::new(endpoint, region, chain.find(profile, false).await?))
+    }
+}
+
+struct CredentialChain<'a> {
+    files: SharedFiles,
     /// Where roles are assumed. `None` stands for AWS's STS, which is never called.
-    pub(crate) sts: Option<Uri>,
-    pub(crate) region: &'a str,
+    sts: Option<Uri>,
+    region: &'a str,
 }
 
 impl CredentialChain<'_> {
     /// With `use_variables`, those of a web identity come before the profile's own credentials.
-    pub(crate) async fn find(&self, name: &str, use_variables: bool) -> Result<Credentials> {
+    async fn find(&self, name: &str, use_variables: bool) -> Result<Credentials> {
         let (mut name, mut roles) = (name.to_owned(), Vec::<(String, Section)>::new());
         let mut credentials = loop {
             let profile = self.files.profile(&name).unwrap_or_default();
