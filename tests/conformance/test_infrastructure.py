@@ -17,7 +17,7 @@ pytestmark = pytest.mark.sdk
 RUN = pathlib.Path(__file__).parent / "terraform/run"
 PROVIDER = "registry.terraform.io/hashicorp/aws/*/*/terraform-provider-aws*"
 # What the provider asks about before it makes something, or because a user may have it.
-LOOKED_FOR = {"NoSuchEntity", "NotFoundException"}
+LOOKED_FOR = {"NoSuchEntityException", "NotFoundException"}
 
 
 def plugins():
