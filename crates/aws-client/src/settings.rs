@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use http::Uri;
 
 use crate::shared_files::{SharedFiles, variable};
@@ -72,7 +72,18 @@ pub(crate) fn ca_bundle() -> Result<Option<PathBuf>> {
     }
 }
 
-pub(crate) fn parse_endpoint(url: &str) -> Result<Uri> {
+/// Drops the user and the password of a URL: no request needs them, and no message may show them.
+pub fn parse_endpoint(url: &str) -> Result<Uri> {
+    let Some((head, host)) = url.rsplit_once('@') else {
+        return url.parse().with_context(|| format!("read endpoint {url:?}"));
+    };
+    let (scheme, user) = head.split_at(head.find("://").map_or(0, |at| at + "://".len()));
+    // A part of the password would count as the host.
+    ensure!(
+        !user.contains(['/', '?', '#']),
+        "the endpoint has /, ? or # before its @; give the URL without a user and a password"
+    );
+    let url = format!("{scheme}{host}");
     url.parse().with_context(|| format!("read endpoint {url:?}"))
 }
 

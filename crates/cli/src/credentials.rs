@@ -18,6 +18,7 @@ pub struct RoleArguments {
     role_arn: String,
     /// Endpoint of the service; default: the profile's.
     #[arg(long, alias = "endpoint-url", env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
+    #[arg(value_parser = settings::parse_endpoint)]
     endpoint: Option<Uri>,
     /// Role session name; default: that in the token, else its subject for `login`, else keystead.
     #[arg(long, env = "AWS_ROLE_SESSION_NAME", value_name = "NAME")]

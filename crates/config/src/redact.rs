@@ -61,15 +61,31 @@ pub fn register_secret(value: &str) {
     hidden.extend([escape(&once), once, value.to_owned()]);
 }
 
-/// Calls [`register_secret`] for each command line argument that looks like a key.
+/// Calls [`register_secret`] for each command line argument that looks like a key, and for the
+/// passwords in the URLs of arguments and variables.
 pub fn register_secret_arguments() {
+    for (name, value) in std::env::vars_os() {
+        if ["AWS_ENDPOINT_URL", "KEYSTEAD_"]
+            .iter()
+            .any(|start| name.to_string_lossy().starts_with(start))
+        {
+            register_passwords(&value.to_string_lossy());
+        }
+    }
     for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
         let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
         let value = flag.map_or(argument.as_str(), |(_, value)| value);
+        register_passwords(value);
         if !has_pem(value) && looks_like_key(value) {
             register_secret(value);
         }
     }
+}
+
+/// Registers `USER:PASSWORD@` of each URL in a text.
+fn register_passwords(text: &str) {
+    let users = text.split("://").skip(1).filter_map(|rest| Some(&rest[..=rest.rfind('@')?]));
+    users.filter(|user| user.contains(':')).for_each(register_secret);
 }
 
 /// Replaces PEM and the registered secrets in a text. If the text is JSON, it stays valid.

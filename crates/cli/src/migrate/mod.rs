@@ -9,6 +9,7 @@ mod target;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use http::Uri;
+use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::transport::is_of_aws;
 use keystead_aws_client::{Client, error_code};
 use serde_json::json;
@@ -28,7 +29,7 @@ const MATERIAL_WARNING: &str = "Key material does not come along: each copy is a
 #[derive(Args)]
 pub struct MigrateArguments {
     /// Endpoint of the old service, such as https://kms.eu-central-1.amazonaws.com.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", value_parser = parse_endpoint)]
     from: Uri,
     /// Profile with the credentials for the old service.
     #[arg(long, value_name = "PROFILE")]
