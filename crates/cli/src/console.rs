@@ -139,9 +139,9 @@ async fn choose_account(
 pub fn start_for_development(
     root: Client,
     account: &str,
-    data_dir: Option<&Path>,
+    socket_dir: Option<&Path>,
 ) -> Result<String> {
-    let operator = data_dir.map(|folder| {
+    let operator = socket_dir.map(|folder| {
         let socket = folder.join(AdminSocket::FILE_NAME);
         let connect = move || {
             let socket = socket.clone();

@@ -12,6 +12,7 @@ use keystead_node::dev::{self, DevConfig, seed};
 use keystead_node::signals::ShutdownSignals;
 use keystead_region::accounts::NewAccount;
 use keystead_types::Region;
+use tempfile::TempDir;
 
 use crate::account::print_root_access_keys;
 use crate::console;
@@ -77,8 +78,10 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
         dev::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;
     }
     let (address, has_demo) = (arguments.listen, arguments.demo);
-    let config = load_config(arguments)?;
-    let data_dir = config.data_dir.clone();
+    let needs_directory = has_demo && arguments.ephemeral && address.ip().is_loopback();
+    let temporary = needs_directory.then(directory_for_demo).flatten();
+    let config = load_config(arguments, temporary.as_ref())?;
+    let socket_dir = config.socket_dir().cloned();
     let announce = move |account: &NewAccount, region: &Region, address: SocketAddr, operations| {
         print_shell_exports(account, region, local(address), operations)?;
         let root = root_client(account, region, local(address))?;
@@ -87,7 +90,7 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
             console::start_for_development(
                 root.clone(),
                 &account.account.to_string(),
-                data_dir.as_deref(),
+                socket_dir.as_deref(),
             )
         };
         let link = address.ip().is_loopback().then(start).transpose()?;
@@ -95,6 +98,14 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
         Ok(())
     };
     dev::run(config, address, signals, &announce).await
+}
+
+/// Two pages of the console need the admin socket and a signed trail. The others work without them.
+fn directory_for_demo() -> Option<TempDir> {
+    let lacking = "the console cannot show the cluster or verify the trail; check TMPDIR";
+    dev::temporary_directory()
+        .inspect_err(|error| eprint_line(&format!("{lacking}: {error:#}")))
+        .ok()
 }
 
 async fn finish_start(demo: Option<Client>, link: Option<String>) {
@@ -125,7 +136,7 @@ fn root_client(account: &NewAccount, region: &Region, address: SocketAddr) -> Re
     Ok(Client::new(format!("http://{address}").parse()?, region.as_str(), credentials))
 }
 
-fn load_config(arguments: DevArguments) -> Result<DevConfig> {
+fn load_config(arguments: DevArguments, temporary: Option<&TempDir>) -> Result<DevConfig> {
     let seed = arguments.seed.as_deref().map(dev::read_seed).transpose()?.unwrap_or_default();
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
     let accounts = accounts.map(seed::AccountSeed::to_new_account).collect::<Result<Vec<_>>>()?;
@@ -138,6 +149,7 @@ fn load_config(arguments: DevArguments) -> Result<DevConfig> {
     regions.retain(|region| seen.insert(region.clone()));
     Ok(DevConfig {
         data_dir: (!arguments.ephemeral).then_some(arguments.data_dir),
+        temporary_dir: temporary.map(|folder| folder.path().to_owned()),
         regions,
         is_lenient: arguments.lenient,
         shares_iam: arguments.share_iam || (arguments.lenient && arguments.ephemeral),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, TrailOptions};
+use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, Sink, TrailOptions};
 use keystead_audit_store::{LogName, Retention, replace_file};
 use keystead_config::Config;
 use keystead_region::clock;
@@ -82,16 +82,18 @@ fn create_directory(config: &Config) -> Result<PathBuf> {
     Ok(dir.clone())
 }
 
-/// Opens the trail of one Region of a development node. Without a directory, it is in `recent`.
+/// Opens the trail of one Region of a development node. Without a directory, it is only in `recent`.
 pub(crate) fn open_development_audit(
     region: &Region,
     dir: Option<&Path>,
-    (recent, stderr): (&Arc<RecentEvents>, &Arc<LossyStderr>),
+    (recent, stderr): (Option<&Arc<RecentEvents>>, &Arc<LossyStderr>),
 ) -> Result<Arc<AuditTrail>> {
+    let mut sinks: Vec<Arc<dyn Sink>> = vec![stderr.clone()];
+    sinks.extend(dir.and(recent).map(|recent| recent.clone() as _));
     let opened = AuditTrail::open(TrailOptions {
         store: dir.map(|dir| (dir.join(region.as_str()).join("audit"), DEVELOPMENT_RETENTION)),
-        recent: dir.is_none().then(|| recent.clone()),
-        sinks: vec![stderr.clone()],
+        recent: recent.filter(|_| dir.is_none()).cloned(),
+        sinks,
         ..TrailOptions::new(region.clone(), clock::now)
     });
     opened.map(Arc::new).context("open the audit trail")

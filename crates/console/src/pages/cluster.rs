@@ -38,6 +38,14 @@ impl ClusterPage {
         Some(self.region.last_log?.saturating_sub(member.matched?))
     }
 
+    /// Advice about seals and backups does not apply to such a node.
+    fn is_ephemeral(&self) -> bool {
+        self.seals
+            .iter()
+            .flat_map(|status| &status.seals)
+            .any(|seal| seal.id.starts_with("memory-"))
+    }
+
     fn name(member: &Member) -> &str {
         if member.name.is_empty() { &member.node_id } else { &member.name }
     }
@@ -89,10 +97,11 @@ pub(super) async fn show(visit: &mut Visit<'_>) -> Outcome {
     let _ = tokio::time::timeout(IDENTIFY_TIMEOUT, visit.identify()).await;
     if visit.backend.operator.is_none() {
         return Err(Problem {
+            title: "The console has no operator's access",
             detail: "This page is for operators, and the console has only AWS credentials."
                 .to_owned(),
             advice: "Start `keystead console` with --config or --data-dir on a node, or with --address and an operator's \
-                certificate. An ephemeral development node has no such access.",
+                certificate. An ephemeral development node has this access only with --demo.",
             ..Problem::lacks("", "")
         });
     }

@@ -1,5 +1,6 @@
 //! A development node: it needs no setup, and may serve several Regions.
 
+mod admin_socket;
 mod controls;
 mod cors;
 mod directory;
@@ -18,7 +19,6 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use keystead_net::listener::Listener;
 use keystead_region::accounts::NewAccount;
-use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 use tokio_util::sync::CancellationToken;
 
@@ -27,6 +27,7 @@ use crate::signals::ShutdownSignals;
 use regions::DevNode;
 use seed::Seed;
 
+pub use admin_socket::temporary_directory;
 pub use cors::parse_origin;
 pub use directory::{refuse_server_directory, stored_regions};
 pub use region_set::DevConfig;
@@ -56,12 +57,9 @@ pub async fn run(
     let listener = Listener::bind(address, None).await?;
     let node = Arc::new(DevNode::start(config).await?);
     let serving = async {
-        let DevConfig { data_dir: folder, accounts, regions, .. } = &*node.config;
-        if let Some(folder) = folder {
-            let admin = AdminSocket::bind(&folder.join(AdminSocket::FILE_NAME)).await?;
-            let current = node.current_state();
-            let (readiness, audit) = (current.running.readiness.clone(), current.audit.clone());
-            tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
+        let DevConfig { accounts, regions, .. } = &*node.config;
+        if let Some(folder) = node.config.socket_dir() {
+            admin_socket::start(folder, node.state.subscribe()).await?;
         }
         let (address, readiness) = (MONITORING_ADDRESS.into(), node.readiness.subscribe());
         let operations = serve::start_monitoring_listener(address, true, readiness, None).await?;

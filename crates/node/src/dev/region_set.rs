@@ -17,6 +17,7 @@ use keystead_region::faults::Faults;
 use keystead_region::region::{DevSettings, RegionServer, RequestSettings, SharedIam};
 use keystead_server::{RegionOptions, RegionSource, ServedRegion};
 use keystead_types::Region;
+use tempfile::TempDir;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
@@ -32,6 +33,8 @@ const MAX_REGIONS: usize = 50;
 pub struct DevConfig {
     /// The data directory. `None` for an ephemeral node.
     pub data_dir: Option<PathBuf>,
+    /// Gives an ephemeral node an admin socket and a signed audit trail.
+    pub temporary_dir: Option<PathBuf>,
     pub regions: Vec<Region>,
     pub accounts: Vec<NewAccount>,
     pub keys: Vec<PredefinedKey>,
@@ -46,6 +49,13 @@ pub struct DevConfig {
     pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }
 
+impl DevConfig {
+    /// Returns the directory of the admin socket, if the node has one.
+    pub fn socket_dir(&self) -> Option<&PathBuf> {
+        self.data_dir.as_ref().or(self.temporary_dir.as_ref())
+    }
+}
+
 /// The Regions between one reset and the next, and what they share.
 pub struct RegionSet {
     config: Arc<DevConfig>,
@@ -55,6 +65,8 @@ pub struct RegionSet {
     transport: Arc<LocalRegionTransport>,
     shared_iam: Option<Arc<SharedIam>>,
     started: Mutex<Started>,
+    /// In the temporary directory, each reset begins new trails.
+    trails: Option<TempDir>,
 }
 
 #[derive(Default)]
@@ -68,7 +80,9 @@ struct Started {
 impl RegionSet {
     /// Starts the Regions of the arguments, and returns them.
     pub async fn start(config: Arc<DevConfig>) -> Result<(Self, Vec<Arc<ServedRegion>>)> {
+        let trails = config.temporary_dir.as_ref().map(TempDir::new_in).transpose();
         let set = Self {
+            trails: trails.context("create a directory for the audit trail")?,
             recent_events: Arc::default(),
             faults: Arc::default(),
             stderr: Arc::new(LossyStderr::new()?),
@@ -135,8 +149,9 @@ impl RegionSet {
         });
         let server = self.open_region(name).await.with_context(|| format!("start {name}"))?;
         let server = server.with_settings(RequestSettings { development, ..Default::default() });
-        let sinks = (&self.recent_events, &self.stderr);
-        let region = match open_development_audit(name, config.data_dir.as_deref(), sinks) {
+        let sinks = (config.data_dir.is_none().then_some(&self.recent_events), &self.stderr);
+        let dir = config.data_dir.as_deref().or(self.trails.as_ref().map(TempDir::path));
+        let region = match open_development_audit(name, dir, sinks) {
             Ok(audit) => ServedRegion::new(server, audit, options),
             Err(error) => return serve::stop_node(&server).await.and(Err(error)),
         };
