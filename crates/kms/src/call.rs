@@ -38,6 +38,8 @@ pub struct Call<'a> {
     /// The audit record that the request's command carries. `None` for a read-only operation.
     pub record: Option<Box<ChangeRecord>>,
     pub known_idempotency_key: OnceLock<[u8; 32]>,
+    /// Set in a rehearsal. The command then goes to a copy of the View, which this receives.
+    pub(crate) rehearsed: Option<&'a OnceLock<Arc<View>>>,
 }
 
 impl Call<'_> {
@@ -48,6 +50,11 @@ impl Call<'_> {
     /// Returns the operation's IAM action. Use it only for operations that need a single action.
     pub fn action(&self) -> String {
         format!("kms:{}", self.operation)
+    }
+
+    /// Returns a View that has the change of this request.
+    pub fn view_after_change(&self) -> Arc<View> {
+        self.rehearsed.and_then(OnceLock::get).cloned().unwrap_or_else(|| self.region.view())
     }
 
     pub fn request_id(&self) -> RequestId {

@@ -12,6 +12,7 @@ pub mod published_keys;
 pub mod publishing;
 mod recipient;
 pub mod registry;
+pub mod rehearsal;
 mod request_steps;
 mod service;
 pub mod tagging;

@@ -1,14 +1,15 @@
 //! Proposes commands to the Raft log, and converts their rejections to API errors.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use keystead_access::author::{Author, StateChange};
 use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
-use keystead_state::Command;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, outcome};
+use keystead_state::{Command, View};
 use keystead_types::{AliasArn, KeyState, Origin};
 
 use crate::call::Call;
@@ -44,6 +45,11 @@ pub fn command(call: &Call<'_>, operation: StateChange) -> Result<Command, Error
 
 /// Like [`submit_allowing_rejection`], for the result of [`command`].
 pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome::Result, Failure> {
+    if let Some(rehearsed) = call.rehearsed {
+        let (view, result) = apply_to_copy(&call.view, command).ok_or_else(messages::internal)?;
+        rehearsed.get_or_init(|| view);
+        return Ok(result);
+    }
     let _step = call.request.trace.child_span("commit");
     // A retry of a change that was made must not be told that nothing changed.
     let is_repeated =
@@ -62,6 +68,14 @@ pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome
         Some(result) => Ok(result),
         None => Err(messages::internal().into()),
     }
+}
+
+fn apply_to_copy(view: &View, mut command: Command) -> Option<(Arc<View>, outcome::Result)> {
+    // The calls of a rehearsal share one request, but none is a retry of another.
+    command.request_id.clear();
+    let mut copy = view.clone();
+    let applied = keystead_state::apply(&mut copy, view.applied_index() + 1, &command).ok()?;
+    Some((Arc::new(copy), applied.outcome.result?))
 }
 
 fn adds_material(operation: &Operation) -> bool {

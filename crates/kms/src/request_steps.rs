@@ -51,6 +51,7 @@ pub(crate) fn begin_call<'a>(
         recipient: None,
         record: None,
         known_idempotency_key: OnceLock::new(),
+        rehearsed: None,
     };
     Ok((call, !is_first || class.is_some()))
 }

@@ -91,3 +91,51 @@ crate::messages! {
         pub created: u64,
     }
 }
+
+impl crate::Operation for RehearseKey {
+    const NAME: &'static str = "RehearseKey";
+    type Output = Rehearsed;
+}
+
+crate::messages! {
+    /// Asks whether the caller could set up a key with these calls of KMS. It changes nothing.
+    pub struct RehearseKey {
+        /// The input of CreateKey.
+        pub create: Option<serde_json::Value>,
+        /// The key to change, if none is created.
+        pub key_id: String,
+        pub changes: Vec<KeyChange>,
+    }
+
+    pub struct KeyChange {
+        pub operation: String,
+        /// Lacks the id of the key.
+        pub input: serde_json::Value,
+    }
+
+    pub struct Rehearsed {
+        /// The first call that would fail.
+        pub refusal: Option<Refusal>,
+        /// If the key would be created: for how many keys the account's quota has room now.
+        pub room_for_keys: Option<usize>,
+    }
+
+    pub struct Refusal {
+        pub operation: String,
+        pub code: String,
+        pub message: String,
+    }
+}
+
+impl KeyChange {
+    pub fn new(operation: &str, input: serde_json::Value) -> Self {
+        Self { operation: operation.to_owned(), input }
+    }
+
+    pub fn input_for(&self, key_id: &str) -> serde_json::Value {
+        let member = if self.operation == "CreateAlias" { "TargetKeyId" } else { "KeyId" };
+        let mut input = self.input.as_object().cloned().unwrap_or_default();
+        input.insert(member.to_owned(), key_id.into());
+        input.into()
+    }
+}

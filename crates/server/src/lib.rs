@@ -10,6 +10,7 @@ mod front;
 mod gauges;
 mod monitoring_port;
 mod readiness;
+mod rehearsal;
 mod review;
 mod served_region;
 

@@ -100,7 +100,11 @@ impl Operation for CreateKey {
                 let of = KeyAttributes { account, id, spec, usage, origin };
                 Some(region.wrap_material(&call.view, &of, material)?)
             }
-            _ => Some(region.generate_material(&call.view, account, id, spec, usage).await?),
+            _ => {
+                // A rehearsal never uses the material, so it generates the fastest kind.
+                let spec = call.rehearsed.map_or(spec, |_| KeySpec::SymmetricDefault);
+                Some(region.generate_material(&call.view, account, id, spec, usage).await?)
+            }
         };
         let condition_tags = Pairs::from(&tags);
         let condition_values = KeyProperties {
@@ -157,7 +161,7 @@ impl Operation for CreateKey {
             _ => return Err(messages::internal().into()),
         };
         // For a retry, the outcome names the key that the original request created.
-        let view = call.region.view();
+        let view = call.view_after_change();
         let id = created.key.as_ref().and_then(proto::KeyRef::key_id);
         let key = id.and_then(|id| view.key(&id)).ok_or_else(messages::internal)?;
         let key_metadata = Some(metadata::key_metadata(key, call.region.name(), &view));

@@ -8,6 +8,7 @@ use keystead_access::credentials::Credentials;
 use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
 use keystead_kms::tagging;
+use keystead_review_api::{Operation as _, RehearseKey};
 use keystead_sigv4::scoped_region;
 use keystead_types::RequestId;
 use tonic::body::Body;
@@ -51,6 +52,9 @@ impl SmallService {
         let reply = match self {
             Self::CloudTrail => region.cloudtrail.invoke(context, &operation, body).await,
             Self::Tagging => region.kms.invoke_tagging(context, &operation, body).await,
+            Self::Review if operation == RehearseKey::NAME => {
+                region.invoke_rehearsal(context, body).await
+            }
             Self::Review => region.invoke_review(context, &operation, body).await,
         };
         let (status, body) = match reply.result {

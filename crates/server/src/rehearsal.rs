@@ -1,0 +1,140 @@
+//! RehearseKey: says whether the calls that set up a key would fail. It needs the rights of these calls.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use keystead_access::authenticate::authenticate;
+use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
+use keystead_access::json_service::{self, Fault};
+use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_audit::{Event, Parameters};
+use keystead_kms::rehearsal::Rehearsal;
+use keystead_policy::{Document, Kind, NamedPrincipal};
+use keystead_region::throttle::Class;
+use keystead_review_api::{self as api, Operation, Refusal, RehearseKey, Rehearsed};
+use keystead_state::View;
+
+use crate::served_region::ServedRegion;
+
+const MAX_BODY_KIB: usize = 512;
+const MAX_CHANGES: usize = 128;
+const MAX_RECORDED_BYTES: usize = 512;
+
+impl ServedRegion {
+    pub(crate) fn invoke_rehearsal<'a>(
+        &'a self,
+        request: &'a RequestContext,
+        body: Bytes,
+    ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
+        Box::pin(async move {
+            let event =
+                request.audit_event(api::EVENT_SOURCE, RehearseKey::NAME, self.server.name());
+            let handler = Handler { served: self, request, body };
+            pipeline::run(&handler, &self.server, &self.audit, request, event).await
+        })
+    }
+}
+
+struct Handler<'a> {
+    served: &'a ServedRegion,
+    request: &'a RequestContext,
+    body: Bytes,
+}
+
+impl RequestHandler for Handler<'_> {
+    type Response = Bytes;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        Ok(Some(authenticate(self.request, &self.served.server, view, api::SERVICE)?))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
+        let (mut rehearsal, input) = self.begin(attempt)?;
+        let key_id = &input.key_id[..input.key_id.floor_char_boundary(MAX_RECORDED_BYTES)];
+        event.set_parameters(Parameters::new().text_if_any("keyId", key_id));
+        let most = self.served.server.settings.quotas.resources.keys_per_account;
+        let room = most.saturating_sub(
+            rehearsal.view.customer_key_count(rehearsal.caller.principal.account()),
+        );
+        let answer = match rehearse(&mut rehearsal, &input).await {
+            Ok(()) => {
+                Rehearsed { refusal: None, room_for_keys: input.create.as_ref().map(|_| room) }
+            }
+            Err((_, Failure::Stale)) => return Err(Failure::Stale),
+            Err((_, Failure::Error(error))) if is_temporary(&error) => {
+                return Err(Fault::from(error).into());
+            }
+            Err((operation, Failure::Error(error))) => {
+                let refusal = describe(operation, &error, &input, &rehearsal.view);
+                event.set_response(Parameters::new().text_if_any("refusal", &refusal.code));
+                Rehearsed { refusal: Some(refusal), room_for_keys: None }
+            }
+        };
+        Ok(serde_json::to_vec(&answer).map_err(|_| Fault::from(messages::internal()))?.into())
+    }
+}
+
+impl Handler<'_> {
+    fn begin(
+        &self,
+        Attempt { view, caller, .. }: Attempt,
+    ) -> Result<(Rehearsal<'_>, RehearseKey), Fault> {
+        let caller = caller.ok_or_else(messages::internal)?;
+        self.served.server.throttle.charge_quota(caller.principal.account(), Class::Lists)?;
+        let input: RehearseKey = json_service::decode(&self.body, MAX_BODY_KIB)?;
+        if input.changes.len() > MAX_CHANGES {
+            let text = format!("A rehearsal has at most {MAX_CHANGES} changes.");
+            return Err(Fault::new("ValidationException", text));
+        }
+        Ok((Rehearsal { kms: &self.served.kms, request: self.request, caller, view }, input))
+    }
+}
+
+/// A failure comes with the name of its operation.
+async fn rehearse<'a>(
+    rehearsal: &mut Rehearsal<'_>,
+    input: &'a RehearseKey,
+) -> Result<(), (&'a str, Failure)> {
+    let key_id = match &input.create {
+        Some(create) => rehearsal.create_key(create).await.map_err(|why| ("CreateKey", why))?,
+        None => input.key_id.clone(),
+    };
+    for change in &input.changes {
+        tokio::task::yield_now().await;
+        let (operation, input) = (change.operation.as_str(), change.input_for(&key_id));
+        rehearsal.change_key(operation, &input).await.map_err(|why| (operation, why))?;
+    }
+    Ok(())
+}
+
+fn is_temporary(error: &Error) -> bool {
+    error.http_status() >= 500 || error.code() == ErrorCode::ThrottlingException
+}
+
+fn describe(operation: &str, error: &Error, input: &RehearseKey, view: &View) -> Refusal {
+    let mut message = error.message_or_fallback().to_owned();
+    if error.message() == messages::invalid_policy_principal().message()
+        && let Some(policy) = input.create.as_ref().and_then(|create| create["Policy"].as_str())
+    {
+        message = format!("{message} These must exist here: {}", unknown_principals(view, policy));
+    }
+    Refusal { operation: operation.to_owned(), code: error.code().to_string(), message }
+}
+
+fn unknown_principals(view: &View, policy: &str) -> String {
+    let document = Document::parse(Kind::Key, policy).ok();
+    let unknown =
+        document.iter().flat_map(Document::principals).filter(|named| !view.has_principal(named));
+    let names = unknown.filter_map(|named| match named {
+        NamedPrincipal::Account(account) => Some(format!("the account {account}")),
+        NamedPrincipal::Arn(name)
+        | NamedPrincipal::UniqueId(name)
+        | NamedPrincipal::CanonicalUser(name) => Some(name.clone()),
+        _ => None,
+    });
+    Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
+}
