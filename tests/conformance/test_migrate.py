@@ -6,9 +6,9 @@ import pytest
 import urllib3
 from audit_trail import development_node
 from commands import Shell
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT
+from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, serving
 from people import new_user
-from policies import FOREIGN_ROOT, ROOT, policy, statement
+from policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
 
 CHANGES = ["CreateKey", "EnableKeyRotation", "DisableKey", "CreateAlias", "UntagResource"]
 
@@ -20,6 +20,7 @@ class Move:
         self.source, self.target, self.shell = source, target, Shell(target, folder)
         self.old, self.new = source.client(account=OTHER_ACCOUNT), target.client()
         self.profiles = folder / "credentials"
+        self.caller = target.credentials(ACCOUNT)
         self.use(CREDENTIALS[OTHER_ACCOUNT])
 
     def use(self, credentials):
@@ -34,7 +35,12 @@ class Move:
     def run(self, *options, status=0, source=None):
         where = "--from", source or self.source.endpoint, "--from-profile", "old"
         done = self.shell.run(
-            "migrate", *where, *options, AWS_SHARED_CREDENTIALS_FILE=self.profiles
+            "migrate",
+            *where,
+            *options,
+            AWS_SHARED_CREDENTIALS_FILE=self.profiles,
+            AWS_ACCESS_KEY_ID=self.caller[0],
+            AWS_SECRET_ACCESS_KEY=self.caller[1],
         )
         printed = (done.stdout + done.stderr).decode()
         assert done.returncode == status, printed
@@ -51,6 +57,10 @@ def control(node, method, route, **body):
     answer = urllib3.request(method, f"{node.endpoint}/_keystead/{route}", json=body or None)
     assert answer.status < 300, answer.data
     return answer
+
+
+def row(printed, name):
+    return next(line for line in printed.splitlines() if f"alias/{name}" in line)
 
 
 @pytest.fixture
@@ -89,7 +99,8 @@ def test_a_second_run_finishes_the_first(move, operation):
     move.old.enable_key_rotation(KeyId=key)
     move.old.disable_key(KeyId=key)
     control(move.target, "POST", "faults", operation=operation, error="AccessDeniedException")
-    assert "repeat the command" in move.run("--yes", status=1)
+    printed = move.run("--yes", status=1)
+    assert "repeat the command" in printed and "(alias/pay): " in printed
     control(move.target, "DELETE", "faults")
     move.run("--yes")
     copy = move.copy("pay")
@@ -110,7 +121,7 @@ def test_one_bad_key_does_not_stop_the_others(move):
     printed = move.run("--yes", status=1)
     for words in ("2 of 4 keys", "unreadable", "invalid principals", "names another key here"):
         assert words in printed
-    assert "(alias/unknown): " in printed
+    assert row(printed, "unknown").startswith("refused")
     assert f"must exist here: {stranger.replace(OTHER_ACCOUNT, ACCOUNT)}" in printed
     assert move.count() == 2 and move.copy("taken")["KeyId"] == mine and move.copy("good")
 
@@ -155,3 +166,72 @@ def test_a_copy_decides_as_its_original(move):
             access_key, secret = CREDENTIALS[account]
             body = {"KeyId": f"alias/{name}", "Plaintext": "eA=="}
             assert node.call("Encrypt", body, access_key=access_key, secret=secret).status == status
+
+
+def check_prediction(move, causes, copies):
+    """The plan names each cause, and the run copies all other keys."""
+    plan = move.run("--plan", status=1)
+    for name, cause in causes.items():
+        assert row(plan, name).startswith("refused") and cause in row(plan, name), plan
+    assert move.count() == 0
+    printed = move.run("--yes", status=1)
+    assert "failed  " not in printed and printed.count("copied  ") == move.count() == copies
+
+
+def test_the_plan_predicts_what_policies_refuse(move):
+    def create(name, *statements):
+        key, owner = move.create(name), statement(Principal={"AWS": FOREIGN_ROOT})
+        move.old.enable_key_rotation(KeyId=key)
+        if name == "doomed":
+            move.old.schedule_key_deletion(KeyId=key)
+        text = json.dumps(policy(owner, *statements))
+        move.old.put_key_policy(KeyId=key, Policy=text, BypassPolicyLockoutSafetyCheck=True)
+
+    here, gone = (new_user(move.source, account=OTHER_ACCOUNT) for _ in range(2))
+    rights = allow("*"), deny("kms:CreateAlias", "arn:aws:kms:*:*:alias/forbidden")
+    move.caller = new_user(move.target, *rights, name=here.name).access_key
+    has_alias = {"ForAnyValue:StringEquals": {"kms:ResourceAliases": "alias/named"}}
+    create("good", statement(Principal={"AWS": here.arn}))
+    create("unknown", statement(Principal={"AWS": [here.arn, gone.arn]}))
+    create("locked", deny("kms:PutKeyPolicy", Principal="*"))
+    create("rotating", deny("kms:EnableKeyRotation", Principal="*"))
+    create("doomed", deny("kms:ScheduleKeyDeletion", Principal="*"))
+    create("named", deny("kms:UntagResource", Principal="*", Condition=has_alias))
+    create("forbidden")
+    move.create("rsa", KeySpec="RSA_2048", KeyUsage="SIGN_VERIFY", MultiRegion=True)
+    causes = {
+        "unknown": gone.name,
+        "locked": "will not allow you to update the key policy",
+        "rotating": "EnableKeyRotation would fail",
+        "doomed": "ScheduleKeyDeletion would fail",
+        "named": "UntagResource would fail",
+        "forbidden": "CreateAlias would fail",
+    }
+    assert here.name not in row(move.run("--plan", status=1), "unknown")
+    check_prediction(move, causes, copies=2)
+
+
+def test_the_plan_predicts_the_quotas(tmp_path):
+    quotas = {"keys_per_account": 2, "aliases_per_key": 1, "tags_per_key": 2, "policy_size": 700}
+    with development_node("--ephemeral") as source, serving(tmp_path, {"quotas": quotas}) as target:
+        move = Move(source, target, tmp_path)
+        move.old.create_alias(AliasName="alias/b", TargetKeyId=move.create("aliases"))
+        move.create("tags", Tags=[{"TagKey": "a", "TagValue": "b"}])
+        long = policy(statement(Sid="x" * 700, Principal={"AWS": FOREIGN_ROOT}))
+        move.create("long", Policy=json.dumps(long))
+        for name in "xyz":
+            move.create(name)
+        causes = {"aliases": "1 aliases", "tags": "CreateKey", "long": "700", "z": "only 2 more"}
+        check_prediction(move, causes, copies=2)
+
+
+def test_the_plan_checks_an_unfinished_copy(move):
+    move.create("pay")
+    control(move.target, "POST", "faults", operation="CreateAlias", error="AccessDeniedException")
+    move.run("--yes", status=1)
+    control(move.target, "DELETE", "faults")
+    assert row(move.run("--plan"), "pay").startswith("finish")
+    assert "alias/pay" not in str(move.new.list_aliases())
+    for action in ("kms:UntagResource", "kms:DescribeKey"):
+        move.caller = new_user(move.target, allow("*"), deny(action)).access_key
+        assert action in row(move.run("--plan", status=1), "pay")

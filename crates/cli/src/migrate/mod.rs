@@ -3,6 +3,7 @@
 
 mod plan;
 mod policy;
+mod prediction;
 mod source;
 mod target;
 
@@ -67,9 +68,10 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
     let endpoint = client.endpoint().clone();
     let target =
         Target::read(client).await.with_context(|| format!("read the keys at {endpoint}"))?;
-    let steps = plan::make(&source, &target, keys)
+    let mut steps = plan::make(&source, &target, keys)
         .await
         .with_context(|| format!("read the keys at {from}"))?;
+    prediction::mark_refused(&target, &mut steps).await.context("check the plan")?;
 
     print_line(&format!(
         "From {from} in {region}, to the account {} at {endpoint}:\n",
@@ -82,7 +84,7 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
     let count =
         |is_it: fn(&Action) -> bool| steps.iter().filter(|step| is_it(&step.action)).count();
     let to_copy = count(|action| matches!(action, Action::Copy(_) | Action::Finish(_)));
-    let mut failed = count(|action| matches!(action, Action::Unreadable));
+    let mut failed = count(|action| matches!(action, Action::Unreadable | Action::Refused));
     if to_copy == 0 {
         print_line("\nThere is nothing to copy.")?;
     } else {

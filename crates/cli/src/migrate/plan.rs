@@ -1,10 +1,7 @@
 //! Decides what happens to each key of the old service.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Result, ensure};
 use keystead_aws_client::error_code;
-use keystead_policy::{Document, Kind, NamedPrincipal};
 
 use super::policy;
 use super::source::{Settings, Source, SourceKey};
@@ -25,6 +22,8 @@ pub(super) enum Action {
     Skip,
     /// The source does not let the caller read the key.
     Unreadable,
+    /// The cluster would refuse one of the calls, so the run makes none.
+    Refused,
 }
 
 impl Action {
@@ -35,6 +34,7 @@ impl Action {
             Self::Keep => "keep",
             Self::Skip => "skip",
             Self::Unreadable => "unreadable",
+            Self::Refused => "refused",
         }
     }
 }
@@ -98,7 +98,6 @@ async fn decide(
         Ok(policy) => settings.policy = policy,
         Err(reason) => return Ok((Action::Skip, vec![reason])),
     }
-    notes.extend(policy_note(&settings.policy));
     if key.is_external() {
         notes.push("it waits for `keystead key import`, which enables it".into());
     }
@@ -106,20 +105,6 @@ async fn decide(
         notes.push("it will be deleted in 30 days".into());
     }
     Ok((if copy.is_some() { Action::Finish(settings) } else { Action::Copy(settings) }, notes))
-}
-
-/// Says why Keystead will or may refuse a key policy.
-fn policy_note(policy: &str) -> Option<String> {
-    let document = match Document::parse(Kind::Key, policy) {
-        Ok(document) => document,
-        Err(error) => return Some(format!("its policy will be refused: {error}")),
-    };
-    let named = document.principals().filter_map(|named| match named {
-        NamedPrincipal::Arn(name) | NamedPrincipal::UniqueId(name) => Some(name.as_str()),
-        _ => None,
-    });
-    let named = Vec::from_iter(BTreeSet::from_iter(named));
-    (!named.is_empty()).then(|| format!("these principals must exist here: {}", named.join(", ")))
 }
 
 fn reason_to_skip(key: &SourceKey) -> Option<&'static str> {

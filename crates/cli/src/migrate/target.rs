@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use keystead_aws_client::{Client, json_string_field};
+use keystead_console::{AccountAccess, Backend};
+use keystead_review_api::{KeyChange, RehearseKey, Rehearsed};
 use serde_json::{Value, json};
 
 use super::source::{Settings, SourceKey, retry_if_throttled};
@@ -60,29 +62,29 @@ impl Target {
             Some(copy) => (copy.id.clone(), self.key_state(&copy.id).await?),
             None => self.create(key, settings).await?,
         };
-        let completed = self.complete(key, settings, (&id, &state)).await;
-        completed.with_context(|| format!("its copy is {id}, but not complete")).map(|()| id)
+        for change in self.changes(key, settings, &state) {
+            let made = self.call(&change.operation, &change.input_for(&id)).await;
+            made.with_context(|| format!("its copy is {id}, but not complete"))?;
+        }
+        Ok(id)
+    }
+
+    /// Asks the cluster whether it would refuse a call of [`Self::copy`].
+    pub async fn rehearse(&self, key: &SourceKey, settings: &Settings) -> Result<Rehearsed> {
+        let first_state = if key.is_external() { "PendingImport" } else { "Enabled" };
+        let (create, key_id, state) = match self.copies.get(key.field("Arn")) {
+            Some(copy) => (None, copy.id.clone(), self.key_state(&copy.id).await?),
+            None => (Some(creation(key, settings)), String::new(), first_state.to_owned()),
+        };
+        let backend =
+            Backend { account: Some(AccountAccess::fixed(self.client.clone())), operator: None };
+        backend
+            .review(&RehearseKey { create, key_id, changes: self.changes(key, settings, &state) })
+            .await
     }
 
     async fn create(&self, key: &SourceKey, settings: &Settings) -> Result<(String, String)> {
-        let is_of_user = |tag: &&Value| {
-            let name = json_string_field(tag, "TagKey");
-            !name.starts_with("aws:")
-                && ![ORIGINAL_TAG, UNFINISHED_TAG, "_custom_id_", "_custom_key_material_"]
-                    .contains(&name)
-        };
-        let marks = [(ORIGINAL_TAG, key.field("Arn")), (UNFINISHED_TAG, "")];
-        let marks = marks.map(|(name, value)| json!({ "TagKey": name, "TagValue": value }));
-        let input = json!({
-            "KeySpec": key.spec(),
-            "KeyUsage": key.metadata["KeyUsage"],
-            "Origin": if key.is_external() { "EXTERNAL" } else { "AWS_KMS" },
-            "MultiRegion": key.metadata["MultiRegion"] == true,
-            "Description": key.field("Description"),
-            "Policy": settings.policy,
-            "Tags": Vec::from_iter(settings.tags.iter().filter(is_of_user).chain(&marks)),
-        });
-        let metadata = &self.call("CreateKey", &input).await?["KeyMetadata"];
+        let metadata = &self.call("CreateKey", &creation(key, settings)).await?["KeyMetadata"];
         Ok((
             json_string_field(metadata, "KeyId").into(),
             json_string_field(metadata, "KeyState").into(),
@@ -90,39 +92,49 @@ impl Target {
     }
 
     /// Gives a copy its aliases only after its state, so that no application uses a disabled key.
-    async fn complete(
-        &self,
-        key: &SourceKey,
-        settings: &Settings,
-        (id, state): (&str, &str),
-    ) -> Result<()> {
+    fn changes(&self, key: &SourceKey, settings: &Settings, state: &str) -> Vec<KeyChange> {
         let is_doomed = key.field("KeyState").ends_with("Deletion");
         let mut steps = Vec::new();
         if state == "Enabled" {
-            let rotate =
-                |days| ("EnableKeyRotation", json!({ "KeyId": id, "RotationPeriodInDays": days }));
+            let rotate = |days| ("EnableKeyRotation", json!({ "RotationPeriodInDays": days }));
             steps.extend(settings.rotation_days.map(rotate));
             if is_doomed || key.field("KeyState") == "Disabled" {
-                steps.push(("DisableKey", json!({ "KeyId": id })));
+                steps.push(("DisableKey", json!({})));
             }
         }
         let missing = key.aliases.iter().filter(|name| !self.aliases.contains_key(*name));
-        steps.extend(
-            missing.map(|name| ("CreateAlias", json!({ "AliasName": name, "TargetKeyId": id }))),
-        );
-        steps.push(("UntagResource", json!({ "KeyId": id, "TagKeys": [UNFINISHED_TAG] })));
+        steps.extend(missing.map(|name| ("CreateAlias", json!({ "AliasName": name }))));
+        steps.push(("UntagResource", json!({ "TagKeys": [UNFINISHED_TAG] })));
         // The tags of a key that is pending deletion cannot change. If this last step fails, the
         // copy stays disabled, and the next plan says so.
-        steps.extend(is_doomed.then(|| ("ScheduleKeyDeletion", json!({ "KeyId": id }))));
-        for (operation, input) in steps {
-            self.call(operation, &input).await?;
-        }
-        Ok(())
+        steps.extend(is_doomed.then(|| ("ScheduleKeyDeletion", json!({}))));
+        steps.into_iter().map(|(operation, input)| KeyChange::new(operation, input)).collect()
     }
 
     async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         retry_if_throttled(async || self.client.call(operation, input).await).await
     }
+}
+
+/// Returns the input of CreateKey.
+fn creation(key: &SourceKey, settings: &Settings) -> Value {
+    let is_of_user = |tag: &&Value| {
+        let name = json_string_field(tag, "TagKey");
+        !name.starts_with("aws:")
+            && ![ORIGINAL_TAG, UNFINISHED_TAG, "_custom_id_", "_custom_key_material_"]
+                .contains(&name)
+    };
+    let marks = [(ORIGINAL_TAG, key.field("Arn")), (UNFINISHED_TAG, "")];
+    let marks = marks.map(|(name, value)| json!({ "TagKey": name, "TagValue": value }));
+    json!({
+        "KeySpec": key.spec(),
+        "KeyUsage": key.metadata["KeyUsage"],
+        "Origin": if key.is_external() { "EXTERNAL" } else { "AWS_KMS" },
+        "MultiRegion": key.metadata["MultiRegion"] == true,
+        "Description": key.field("Description"),
+        "Policy": settings.policy,
+        "Tags": Vec::from_iter(settings.tags.iter().filter(is_of_user).chain(&marks)),
+    })
 }
 
 /// Uses the tagging API, which also finds a key whose policy does not let the caller read its tags.
