@@ -4,8 +4,9 @@ use keystead_review_api::KeySummary;
 use serde_json::{Value, json};
 
 use crate::form::Form;
+use crate::new_key::NewKey;
 use crate::problem::Problem;
-use crate::text::{KeyName, command};
+use crate::text::{KeyName, Name, command};
 
 pub(crate) struct Change {
     /// The question before the change, without its question mark.
@@ -162,27 +163,43 @@ impl Change {
         }
     }
 
-    /// The field `kind` has a key spec, a space and a key usage.
-    pub fn new_key(form: &Form) -> Self {
-        let ((spec, usage), description) =
-            (form.get("kind").split_once(' ').unwrap_or_default(), form.get("description"));
-        let (described, alias) = (format!("--description={description}"), new_alias(form));
-        let mut words = vec!["keystead", "key", "create", "--spec", spec, "--usage", usage];
-        words.extend(alias.iter().flat_map(|alias| ["--alias", alias]));
-        words.extend((!description.is_empty()).then_some(described.as_str()));
-        Self {
-            title: format!("Create {}", alias.as_deref().unwrap_or("a key")),
-            consequence: "The key gets the default policy: the account's IAM policies decide who may use it.",
+    pub fn new_key(key: &NewKey, account: &str) -> Result<Self, Problem> {
+        let input = key
+            .input(account)
+            .map_err(|error| Problem::invalid(format!("{error}.").capitalised()))?;
+        Ok(Self {
+            title: format!("Create {}", key.alias_name().as_deref().unwrap_or("a key")),
+            consequence: match (&key.policy, key.users.is_empty()) {
+                (Some(_), _) => "The key gets your policy.",
+                (None, false) => {
+                    "The key users may use the key. The account's IAM policies can allow others too."
+                }
+                (None, true) => {
+                    "The key gets the default policy: the account's IAM policies decide who may use it."
+                }
+            },
             operation: "CreateKey",
-            input: json!({ "KeySpec": spec, "KeyUsage": usage, "Description": description }),
-            command: command(&words),
+            input,
+            command: key.command(),
             stops_use: false,
-        }
+        })
     }
 }
 
-pub(crate) fn new_alias(form: &Form) -> Option<String> {
-    Some(form.get("alias").trim()).filter(|name| !name.is_empty()).map(alias_name)
+/// The field `kind` has a key spec, a space and a key usage.
+pub(crate) fn read_new_key(form: &Form) -> Result<NewKey, Problem> {
+    let (spec, usage) = form.get("kind").split_once(' ').unwrap_or_default();
+    Ok(NewKey {
+        spec: spec.to_owned(),
+        usage: Some(usage.to_owned()),
+        description: form.get("description").to_owned(),
+        alias: form.given("alias"),
+        tags: form.pairs("tags").map_err(Problem::invalid)?,
+        policy: form.given("key_policy"),
+        users: form.get("users").split_whitespace().map(str::to_owned).collect(),
+        origin: form.given("origin"),
+        is_multi_region: form.get("regions") == "multi",
+    })
 }
 
 fn alias_name(typed: &str) -> String {

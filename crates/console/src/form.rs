@@ -24,6 +24,11 @@ impl Form {
         self.get(name).trim().to_owned()
     }
 
+    /// Returns a field without the spaces around it, unless it is empty.
+    pub fn given(&self, name: &str) -> Option<String> {
+        Some(self.trimmed(name)).filter(|text| !text.is_empty())
+    }
+
     pub fn fields(&self) -> Vec<(&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }

@@ -8,6 +8,8 @@ mod change;
 pub mod demo;
 mod form;
 mod guard;
+mod key_users;
+mod new_key;
 mod pages;
 mod plot;
 mod policy_edit;
@@ -19,4 +21,5 @@ mod text;
 mod usage;
 
 pub use backend::{AccountAccess, Backend, OperatorAccess};
+pub use new_key::NewKey;
 pub use server::Console;

@@ -1,5 +1,6 @@
 //! `keystead key`: everyday key operations through the public KMS API.
 
+mod create;
 mod deletion;
 mod policy;
 mod signatures;
@@ -9,7 +10,7 @@ mod state;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
@@ -38,22 +39,7 @@ pub struct KeyArguments {
 #[derive(Subcommand)]
 enum KeyCommand {
     /// Create a key.
-    Create {
-        /// Key spec: SYMMETRIC_DEFAULT, RSA_4096, ECC_NIST_P256, HMAC_256, ML_DSA_65, ML_KEM_768
-        /// and others.
-        #[arg(long, default_value = "SYMMETRIC_DEFAULT")]
-        spec: String,
-        /// Key usage: ENCRYPT_DECRYPT (default for symmetric keys), SIGN_VERIFY,
-        /// GENERATE_VERIFY_MAC, KEY_AGREEMENT or ENCAPSULATE_DECAPSULATE.
-        #[arg(long)]
-        usage: Option<String>,
-        /// Description of the key.
-        #[arg(long, default_value = "")]
-        description: String,
-        /// Alias to create for the key, with or without `alias/`.
-        #[arg(long)]
-        alias: Option<String>,
-    },
+    Create(create::CreateArguments),
     /// List the keys of the account.
     List,
     /// Show the metadata of a key.
@@ -134,10 +120,7 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
     let json = arguments.output == OutputFormat::Json;
     match arguments.command {
-        KeyCommand::Create { spec, usage, description, alias } => {
-            let input = json!({ "KeySpec": spec, "KeyUsage": usage, "Description": description });
-            create(&client().await?, json, &input, alias.as_deref()).await
-        }
+        KeyCommand::Create(arguments) => create::run(&client().await?, json, arguments).await,
         KeyCommand::List => list(&client().await?, json).await,
         KeyCommand::Describe { key } => {
             let answer = client().await?.call("DescribeKey", &json!({ "KeyId": key })).await?;
@@ -186,28 +169,6 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         }
         KeyCommand::PublicKey { key } => signatures::public_key(&client().await?, json, &key).await,
     }
-}
-
-async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>) -> Result<()> {
-    let alias =
-        alias.map(|alias| format!("alias/{}", alias.strip_prefix("alias/").unwrap_or(alias)));
-    if let Some(alias) = &alias
-        && let Ok(found) = client.call("DescribeKey", &json!({ "KeyId": alias })).await
-    {
-        let key = json_string_field(&found["KeyMetadata"], "KeyId");
-        bail!("{alias} already exists, for key {key}; nothing was created");
-    }
-    let answer = client.call("CreateKey", input).await?;
-    let metadata = &answer["KeyMetadata"];
-    if let Some(alias) = alias {
-        let input = json!({ "AliasName": alias, "TargetKeyId": metadata["KeyId"] });
-        let key = metadata["KeyId"].as_str().unwrap_or_default();
-        client
-            .call("CreateAlias", &input)
-            .await
-            .with_context(|| format!("key {key} was created, but not its alias"))?;
-    }
-    output::print_field(json, metadata, "KeyId")
 }
 
 async fn list(client: &Client, json: bool) -> Result<()> {

@@ -6,12 +6,12 @@ use askama::Template;
 use keystead_aws_client::json_string_field;
 use keystead_crypto::random;
 use keystead_review_api::{GetKeyDetails, KeyDetails};
-use keystead_types::{AliasName, lower_hex};
+use keystead_types::lower_hex;
 use serde_json::json;
 
 use super::key::usage_of;
 use super::visit::{Answer, Notice, Outcome, Part, Visit};
-use crate::change::{Change, new_alias};
+use crate::change::{Change, read_new_key};
 use crate::form::{Form, key_link};
 use crate::problem::Problem;
 use crate::text::{Name, Time};
@@ -28,12 +28,23 @@ struct Confirmation<'a> {
     last_use: Option<u64>,
 }
 
+impl Confirmation<'_> {
+    /// Returns the policy that the console wrote for key users.
+    fn generated_policy(&self) -> Option<&str> {
+        self.form.given("users").and(self.change.input["Policy"].as_str())
+    }
+}
+
+/// Returns the id of a new confirmation.
+pub(super) fn new_id() -> anyhow::Result<String> {
+    Ok(lower_hex(&random::bytes::<8>()?))
+}
+
 pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
     let (change, key) = read_change(visit).await?;
     // The address has the confirmation's id, so the browser's Back button gets no new one.
     if visit.form.get("once").is_empty() {
-        let once = lower_hex(&random::bytes::<8>().map_err(anyhow::Error::from)?);
-        return Ok(Answer::Redirect(visit.form.link_with("change", "once", &once)));
+        return Ok(Answer::Redirect(visit.form.link_with("change", "once", &new_id()?)));
     }
     let usage = match &key {
         Some(key) if change.stops_use => Some(usage_of(visit, key).await),
@@ -60,7 +71,7 @@ pub(super) async fn make(visit: &Visit<'_>) -> Outcome {
         return Ok(visit.finish(notice, key_link(&key.summary.arn)));
     }
     let arn = json_string_field(&answer["KeyMetadata"], "Arn");
-    if let Some(alias) = new_alias(&visit.form)
+    if let Some(alias) = read_new_key(&visit.form)?.alias_name()
         && let Err(error) = visit
             .backend
             .kms("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": arn }), None)
@@ -77,15 +88,13 @@ async fn read_change(visit: &Visit<'_>) -> Result<(Change, Option<KeyDetails>), 
         let key = visit.key().await?;
         return Ok((Change::of_key(&visit.form, &key.summary)?, Some(key)));
     }
-    if let Some(alias) = new_alias(&visit.form) {
-        if alias.parse::<AliasName>().is_err() || alias.starts_with("alias/aws/") {
-            return Err(Problem::invalid(
-                "An alias has up to 250 letters, digits and characters of /_-, and does not begin with aws/.",
-            ));
-        }
-        if visit.backend.review(&GetKeyDetails { key_id: alias.clone() }).await?.key.is_some() {
-            return Err(Problem::invalid(format!("Another key has {alias}.")));
-        }
+    let key = read_new_key(&visit.form)?;
+    let change = Change::new_key(&key, &visit.caller.account)?;
+    if let Some(alias) = key.alias_name()
+        && visit.backend.review(&GetKeyDetails { key_id: alias.clone() }).await?.key.is_some()
+    {
+        return Err(Problem::invalid(format!("Another key has {alias}.")));
     }
-    Ok((Change::new_key(&visit.form), None))
+    key.rehearse(visit.backend, &change.input).await.map_err(anyhow::Error::from)?;
+    Ok((change, None))
 }

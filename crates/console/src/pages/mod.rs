@@ -8,6 +8,7 @@ mod confirm;
 mod explain;
 mod key;
 mod keys;
+mod new_key;
 mod policy;
 mod principals;
 mod trial;
@@ -32,7 +33,7 @@ pub(crate) fn get<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'a
             visit.identify().await?;
             match page {
                 "keys" => keys::list(&visit).await,
-                "new-key" => keys::new_key(&visit),
+                "new-key" => new_key::show(&visit, None),
                 "key" => key::show(&visit).await,
                 "change" => confirm::ask(&visit).await,
                 "policy" => policy::edit(&visit).await,
@@ -56,6 +57,7 @@ pub(crate) fn post<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'
             match page {
                 "change" => confirm::make(&visit).await,
                 "policy" => policy::submit(&visit).await,
+                "new-key" => new_key::submit(&visit).await,
                 "try" => trial::run(&visit).await,
                 "verify" => verification::run(&visit).await,
                 _ => Err(no_such_page()),
