@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod coverage;
+pub mod csv;
 mod search;
 mod trace;
 mod transport;

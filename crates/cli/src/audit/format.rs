@@ -1,4 +1,4 @@
-//! Shows audit records to people and to other programs. Their text never acts on either.
+//! Shows audit records to people. Their text never acts on the terminal.
 
 use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
@@ -8,8 +8,6 @@ use serde_json::{Value, json};
 use crate::output::escape_controls;
 
 pub const COLUMNS: [&str; 6] = ["Time", "Operation", "Result", "Principal", "Resource", "EventId"];
-pub const CSV_HEADER: &str = "eventTime,eventName,result,principal,invokedBy,accessKeyId,sourceIPAddress,\
-                              recipientAccountId,resources,eventID";
 const MAX_CELL_CHARS: usize = 160;
 
 pub fn cell(text: &str) -> String {
@@ -56,28 +54,4 @@ pub fn row(line: &str) -> Value {
             .map(|(name, text)| ((*name).to_owned(), json!(text)))
             .collect(),
     )
-}
-
-/// Returns a line of [`CSV_HEADER`].
-pub fn csv_line(line: &str) -> String {
-    let record = Record::parse(line.as_bytes()).unwrap_or_default();
-    let resources = record.resources().map(|(_, name)| name).collect::<Vec<_>>().join(" ");
-    let fields: [&str; 10] = [
-        &record.event_time,
-        &record.event_name,
-        result(&record),
-        record.principal(),
-        &record.user_identity.invoked_by,
-        &record.user_identity.access_key_id,
-        &record.source_ip_address,
-        &record.recipient_account_id,
-        &resources,
-        &record.event_id,
-    ];
-    let quoted = fields.map(|text| {
-        // A spreadsheet takes a cell that begins with one of these for a formula.
-        let guard = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
-        format!("\"{guard}{}\"", escape_controls(&escape_invisible(text)).replace('"', "\"\""))
-    });
-    quoted.join(",")
 }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Filter, Search};
-use keystead_audit_client::{self as client, Coverage};
+use keystead_audit_client::{self as client, Coverage, csv};
 use serde_json::json;
 
 use super::coverage::{print_gaps, require_complete};
@@ -111,7 +111,7 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
     match format {
         ExportFormat::Jsonl => {}
         ExportFormat::Cloudtrail => write!(out, "{{\"Records\":[")?,
-        ExportFormat::Csv => write!(out, "{}\r\n", format::CSV_HEADER)?,
+        ExportFormat::Csv => write!(out, "{}\r\n", csv::HEADER)?,
     }
     let (has_id, mut has_found) = (search.filter.id.is_some(), false);
     let write = |line: &str| {
@@ -121,7 +121,7 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
             ExportFormat::Cloudtrail => {
                 write!(out, "{separator}\n{}", escape_invisible(line))
             }
-            ExportFormat::Csv => write!(out, "{}\r\n", format::csv_line(line)),
+            ExportFormat::Csv => write!(out, "{}\r\n", csv::line(line)),
         }?)
     };
     let end = client::search(&mut source, search, usize::MAX, write).await?;
