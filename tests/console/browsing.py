@@ -67,6 +67,12 @@ class Tab:
         with self.page.expect_navigation():
             self.page.get_by_role("button", name=name, exact=True).click()
 
+    def download(self, name):
+        """Returns the name and the text of the file behind a link or a button."""
+        with self.page.expect_download() as started:
+            self.page.get_by_text(name, exact=True).click()
+        return started.value.suggested_filename, started.value.path().read_text()
+
     def fill(self, label, text):
         self.page.get_by_label(label).first.fill(text)
 

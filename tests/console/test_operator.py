@@ -57,6 +57,10 @@ def test_nodes_that_are_down(open_console, cluster, admin, node, kms, alias):
         await_text(tab, "cluster", "Does not answer")
         for page in ("keys", "principals", "policy", "explain"):
             assert tab.open(page, id=alias).status == 200
+        tab.open("audit", key=alias)
+        for button in ("Export CSV", "Export JSON"):
+            name, text = tab.download(button)
+            assert "-incomplete." in name and f"member {gone[0].name}" in text.splitlines()[-1]
         for page in ("audit", "key"):
             tab.open(page, id=alias)
             assert f"Records may be missing: member {gone[0].name}" in tab.text

@@ -122,6 +122,11 @@ impl Console {
         match answer {
             Answer::Page(status, html) => response(status, HTML, html),
             Answer::Redirect(location) => redirect(&location),
+            Answer::Download { name, content } => with_header(
+                response(StatusCode::OK, "application/octet-stream", content),
+                header::CONTENT_DISPOSITION,
+                &format!("attachment; filename=\"{name}\""),
+            ),
         }
     }
 }

@@ -9,6 +9,7 @@ use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
 use keystead_audit_client::{Coverage, next_page};
 use keystead_aws_client::{json_string_field, now};
 use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
+use keystead_types::UnixMillis;
 use serde_json::Value;
 
 use super::visit::{Outcome, Verification, Visit};
@@ -27,7 +28,7 @@ const MAX_NAMED_KEYS: usize = 10;
 const PERIODS: [(&str, &str); 5] = [
     ("", "Any time"),
     ("1", "Last hour"),
-    ("24", "Last day"),
+    ("24", "Last 24 hours"),
     ("168", "Last week"),
     ("720", "Last 30 days"),
 ];
@@ -134,8 +135,8 @@ fn is_look_of_console(record: &Value) -> bool {
             || record["eventName"] == SEARCH_OPERATION)
 }
 
-fn read_search(form: &Form) -> Result<Search, Problem> {
-    let given = |name| Some(form.trimmed(name)).filter(|text| !text.is_empty());
+pub(super) fn read_search(form: &Form) -> Result<Search, Problem> {
+    let given = |name| form.given(name);
     let address = given("address").map(|text| text.parse::<IpAddr>()).transpose();
     let address = address.map_err(|_| Problem::invalid("The source must be an IP address."))?;
     let filter = Filter {
@@ -149,6 +150,28 @@ fn read_search(form: &Form) -> Result<Search, Problem> {
     let invalid = |_| Problem::invalid("The address of this page is damaged.");
     let hours = given("hours").map(|hours| hours.parse::<u32>()).transpose().map_err(invalid)?;
     let since = hours.map(|hours| (now().0 / 1000).saturating_sub(u64::from(hours) * 3600));
+    let (from, to) = (read_day(form, "from", "00:00:00")?, read_day(form, "to", "23:59:59")?);
+    if since.is_some() && from.or(to).is_some() {
+        return Err(Problem::invalid("Choose a period or days, not both."));
+    }
+    if from.zip(to).is_some_and(|(from, to)| from > to) {
+        return Err(Problem::invalid("The first day is after the last day."));
+    }
     let after = given("after").map(|cursor| cursor.parse()).transpose().map_err(invalid)?;
-    Ok(Search { filter, since, after, limit: SEARCH_RECORDS, ..Search::default() })
+    Ok(Search {
+        filter,
+        since: since.or(from),
+        until: to,
+        after,
+        limit: SEARCH_RECORDS,
+        ..Search::default()
+    })
+}
+
+/// Returns a time of the day in a field, in seconds since the epoch.
+fn read_day(form: &Form, name: &str, time: &str) -> Result<Option<u64>, Problem> {
+    let Some(day) = form.given(name) else { return Ok(None) };
+    let invalid =
+        |_| Problem::invalid(format!("\"{day}\" is not a day since 1970, such as 2026-05-04."));
+    Ok(Some(format!("{day}T{time}Z").parse::<UnixMillis>().map_err(invalid)?.seconds()))
 }

@@ -6,6 +6,7 @@ mod audit;
 mod cluster;
 mod confirm;
 mod explain;
+mod export;
 mod key;
 mod keys;
 mod new_key;
@@ -39,6 +40,7 @@ pub(crate) fn get<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'a
                 "policy" => policy::edit(&visit).await,
                 "explain" => explain::show(&visit).await,
                 "audit" => audit::show(&visit).await,
+                "export" => export::download(&visit).await,
                 "principals" => principals::list(&visit).await,
                 "principal" => principals::show(&visit).await,
                 _ => Err(no_such_page()),

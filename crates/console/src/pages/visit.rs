@@ -48,6 +48,11 @@ pub(super) struct Verification {
 pub(crate) enum Answer {
     Page(StatusCode, String),
     Redirect(String),
+    /// A file that the browser saves.
+    Download {
+        name: String,
+        content: String,
+    },
 }
 
 /// A part of a page, or the words that stand in its place.
@@ -122,7 +127,7 @@ impl<'a> Visit<'a> {
 
     fn framed(&self, title: &str, content: &dyn askama::DynTemplate) -> askama::Result<String> {
         let section = match self.page {
-            "audit" | "verify" => "audit",
+            "audit" | "export" | "verify" => "audit",
             "principals" | "principal" => "principals",
             "cluster" => "cluster",
             _ => "keys",
