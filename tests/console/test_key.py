@@ -1,5 +1,6 @@
 """The list of keys, the page of one key, and every change that they offer."""
 
+import base64
 import json
 import os
 import subprocess
@@ -200,3 +201,32 @@ def test_hostile_names_stay_text(tab, node, kms, alias, arn):
     tab.page.locator("summary").first.click()
     assert "<img src=//example.invalid" in tab.text
     tab.check()
+
+
+def test_the_public_key_is_read_only_on_request(tab, open_console, node, kms, alias):
+    arn = kms.create_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")["KeyMetadata"]["Arn"]
+    tab.open("key", id=arn)
+    assert node.done("audit", "export", "--key-id", arn, "--operation", "GetPublicKey") == ""
+    tab.follow("Public key")
+    tab.check()
+    first, *lines, _ = shown = tab.page.locator("#pem").inner_text().splitlines()
+    assert first == "-----BEGIN PUBLIC KEY-----"
+    assert base64.b64decode("".join(lines)) == kms.get_public_key(KeyId=arn)["PublicKey"]
+    assert tab.download("Download")[1].splitlines() == shown
+    assert tab.open("public-key", id=alias).status == 404
+    tab = open_console(new_user(node, allow(["kms:DescribeKey", "kms:Sign", "kms:Encrypt"])))
+    tab.open("key", id=arn)
+    assert tab.section("What you may do").locator("li").all_inner_texts() == ["Sign", "DescribeKey"]
+    assert "Public key" not in tab.text and tab.open("public-key", id=arn).status == 403
+
+
+def test_edit_the_description(tab, kms, alias):
+    tab.open("key", id=alias)
+    for text in (f"{HOSTILE}\nsecond line", ""):
+        tab.page.get_by_text("Edit the description").click()
+        tab.fill("Description", text)
+        tab.check()
+        tab.press("Save the description")
+        assert "aws kms update-key-description" in tab.text
+        tab.press("Confirm")
+        assert kms.describe_key(KeyId=alias)["KeyMetadata"]["Description"] == text

@@ -17,12 +17,13 @@ def test_a_user_without_rights(open_console, node, kms, alias, arn):
         ("keys", ""): "you need kms:ListKeys",
         ("new-key", ""): "you need kms:CreateKey",
         ("audit", ""): "you need cloudtrail:LookupEvents",
+        ("export", ""): "you need cloudtrail:LookupEvents",
         ("principals", ""): "you need keystead:ListPrincipals",
         ("principal", ""): "you need keystead:ListReachableKeys",
         ("cluster", ""): "This page is for operators",
         ("absent", ""): "no such page",
     }
-    for page in ("key", "policy", "explain", "change"):
+    for page in ("key", "policy", "explain", "change", "public-key"):
         pages[page, alias] = "or you lack kms:DescribeKey"
     for (page, key), words in pages.items():
         tab.open(page, id=key)
@@ -48,6 +49,9 @@ def test_a_user_who_may_describe_one_key(open_console, node, kms, alias, arn):
         tab.open("keys", **fields)
         assert "No key matches" in tab.text
     tab.open("key", id=arn)
+    assert tab.section("What you may do").locator("li").all_inner_texts() == ["DescribeKey"]
+    assert "need" not in tab.text.lower()
+    tab.page.get_by_text("Your permissions hide parts of this page").click()
     lacking = "ListKeyAccess LookupEvents ListGrants ListAliases ListResourceTags ListKeyRotations"
     assert all(f":{action}" in tab.text for action in lacking.split())
     assert alias not in tab.page.content() and "unseen" not in tab.page.content()

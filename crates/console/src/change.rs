@@ -115,6 +115,18 @@ impl Change {
                 none,
                 &aws("disable-key-rotation"),
             ),
+            "describe" => {
+                let input = json!({ "Description": form.get("description") });
+                // After --description, `aws` would read a text that begins with file:// from that file.
+                let text = input.to_string();
+                change(
+                    format!("Change the description of {name}"),
+                    "The description appears in the audit trail, so it must have no secrets.",
+                    "UpdateKeyDescription",
+                    input,
+                    &[&aws("update-key-description")[..], &["--cli-input-json", &text]].concat(),
+                )
+            }
             "add-alias" => {
                 let alias = alias_name(value);
                 change(

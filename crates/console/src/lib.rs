@@ -23,3 +23,4 @@ mod usage;
 pub use backend::{AccountAccess, Backend, OperatorAccess};
 pub use new_key::NewKey;
 pub use server::Console;
+pub use text::public_key_pem;

@@ -116,6 +116,7 @@ pub(crate) trait KeyName {
     /// Whether it is a multi-Region key with a related key in another Region.
     fn has_relatives(&self) -> bool;
     fn is_replica(&self) -> bool;
+    fn has_public_key(&self) -> bool;
 }
 
 impl KeyName for KeySummary {
@@ -125,6 +126,12 @@ impl KeyName for KeySummary {
 
     fn has_relatives(&self) -> bool {
         self.metadata.as_ref().is_some_and(|about| about.regions.len() > 1)
+    }
+
+    fn has_public_key(&self) -> bool {
+        self.metadata.as_ref().is_some_and(|about| {
+            about.spec != "SYMMETRIC_DEFAULT" && !about.spec.starts_with("HMAC")
+        })
     }
 
     fn is_replica(&self) -> bool {
@@ -228,4 +235,11 @@ pub(crate) fn command(words: &[&str]) -> String {
         false => format!("'{}'", word.replace('\'', r"'\''")),
     };
     words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}
+
+/// Converts the public key of GetPublicKey to PEM.
+pub fn public_key_pem(base64: &str) -> String {
+    const LINE_LEN: usize = 64;
+    let lines = Vec::from_iter(base64.as_bytes().chunks(LINE_LEN).map(String::from_utf8_lossy));
+    format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----", lines.join("\n"))
 }

@@ -22,7 +22,6 @@ use crate::secret::eprint_line;
 const MAX_MESSAGE_BYTES: usize = 4096;
 /// Several times the longest signature, in base64 and UTF-16.
 const MAX_SIGNATURE_FILE_BYTES: u64 = 64 * 1024;
-const PEM_LINE_LEN: usize = 64;
 
 #[derive(Args)]
 struct Message {
@@ -95,12 +94,7 @@ pub(super) async fn public_key(client: &Client, json: bool, key: &str) -> Result
     if json {
         return output::print_object(true, &answer);
     }
-    let lines = json_string_field(&answer, "PublicKey").as_bytes().chunks(PEM_LINE_LEN);
-    let lines: Vec<_> = lines.map(String::from_utf8_lossy).collect();
-    output::print_line(&format!(
-        "-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----",
-        lines.join("\n")
-    ))
+    output::print_line(&keystead_console::public_key_pem(json_string_field(&answer, "PublicKey")))
 }
 
 impl Message {

@@ -5,6 +5,7 @@ use keystead_review_api::{
     KeyAccess, KeyDetails, KeyMetadata, ListKeyAccess, PrincipalAccess, PrincipalKind, action,
 };
 
+use super::own_rights::OwnRights;
 use super::trial::TrialForm;
 use super::visit::{Allowed, Outcome, Part, Visit};
 use crate::form::link;
@@ -16,8 +17,10 @@ use crate::usage::{Usage, Use, Who};
 struct KeyPage<'a> {
     key: &'a KeyDetails,
     about: KeyMetadata,
-    access: Part<KeyAccess>,
-    usage: Part<Usage>,
+    own_rights: Option<OwnRights<'a>>,
+    /// These two are `None` if the user may not see them.
+    access: Option<Part<KeyAccess>>,
+    usage: Option<Part<Usage>>,
     trial: Option<TrialForm<'a>>,
 }
 
@@ -41,15 +44,23 @@ impl KeyPage<'_> {
             && self.about.state == "Enabled"
     }
 
+    fn may_change(&self, action: &str) -> bool {
+        self.key.allows(action) && !self.is_doomed()
+    }
+
+    fn may_rotate_now(&self) -> bool {
+        self.can_rotate() && self.key.allows("kms:RotateKeyOnDemand")
+    }
+
     /// Is `Unknown` for those who may only read or manage the key.
     fn use_by(&self, one: &PrincipalAccess) -> Use {
-        let usage = self.usage.as_ref().ok().filter(|_| may_use(one));
+        let usage = self.usage.iter().flatten().find(|_| may_use(one));
         usage.map_or(Use::Unknown, |usage| usage.by(who(one)))
     }
 
     /// Those who may use the key and did not. Nobody should use it as the root.
     fn idle(&self) -> Vec<&PrincipalAccess> {
-        let principals = self.access.iter().flat_map(|access| &access.principals);
+        let principals = self.access.iter().flatten().flat_map(|access| &access.principals);
         principals
             .filter(|one| one.kind != PrincipalKind::Root && self.use_by(one) == Use::Never)
             .collect()
@@ -68,18 +79,17 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
     let key = visit.key().await?;
     let (access, usage) = (access_to(visit, &key).await, usage_of(visit, &key).await);
     let about = key.summary.metadata.clone().unwrap_or_default();
+    let usage = visit.may("cloudtrail:LookupEvents").then_some(usage);
+    let own_rights = OwnRights::on_key(visit, &key, &about);
     let trial = TrialForm::for_key(visit, &key);
-    visit.show(key.summary.name(), &KeyPage { key: &key, about, access, usage, trial })
+    visit.show(key.summary.name(), &KeyPage { key: &key, about, own_rights, access, usage, trial })
 }
 
-async fn access_to(visit: &Visit<'_>, key: &KeyDetails) -> Part<KeyAccess> {
+async fn access_to(visit: &Visit<'_>, key: &KeyDetails) -> Option<Part<KeyAccess>> {
     let key_id = key.summary.arn.clone();
     match key.allows(action::LIST_KEY_ACCESS) {
-        true => visit.backend.review(&ListKeyAccess { key_id }).await.map_err(failed),
-        false => Err(format!(
-            "To see who may use this key, you need {} and kms:GetKeyPolicy on it.",
-            action::LIST_KEY_ACCESS
-        )),
+        true => Some(visit.backend.review(&ListKeyAccess { key_id }).await.map_err(failed)),
+        false => None,
     }
 }
 

@@ -10,8 +10,10 @@ mod export;
 mod key;
 mod keys;
 mod new_key;
+mod own_rights;
 mod policy;
 mod principals;
+mod public_key;
 mod trial;
 mod verification;
 mod visit;
@@ -35,6 +37,7 @@ pub(crate) fn get<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'a
             match page {
                 "keys" => keys::list(&visit).await,
                 "new-key" => new_key::show(&visit, None),
+                "public-key" => public_key::show(&visit).await,
                 "key" => key::show(&visit).await,
                 "change" => confirm::ask(&visit).await,
                 "policy" => policy::edit(&visit).await,
