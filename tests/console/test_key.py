@@ -230,3 +230,26 @@ def test_edit_the_description(tab, kms, alias):
         assert "aws kms update-key-description" in tab.text
         tab.press("Confirm")
         assert kms.describe_key(KeyId=alias)["KeyMetadata"]["Description"] == text
+
+
+def test_an_order_holds_over_all_pages(tab, open_console, node, kms):
+    def listed(tab, order):
+        tab.open("keys", q=mark)
+        tab.page.get_by_label("Order").select_option(label=order)
+        tab.press("Search")
+        first = tab.page.locator("tbody th a").all_inner_texts()
+        tab.follow("More keys")
+        return first + tab.page.locator("tbody th a").all_inner_texts()
+
+    mark = unique_name()
+    keys = [kms.create_key(Description=mark)["KeyMetadata"]["KeyId"] for _ in range(55)]
+    for key in keys[30], keys[7]:
+        kms.encrypt(KeyId=key, Plaintext=b"x")
+    unused = sorted(set(keys) - {keys[30], keys[7]})
+    assert listed(tab, "Oldest first") == keys == listed(tab, "Newest first")[::-1]
+    assert listed(tab, "Last used first") == [keys[7], keys[30], *unused]
+    assert listed(tab, "Longest unused first") == [*unused, keys[30], keys[7]]
+    tab.check()
+    # The order does not reveal a use that the user may not see.
+    reader = open_console(new_user(node, allow(["kms:ListKeys", "kms:DescribeKey"])))
+    assert listed(reader, "Last used first") == sorted(keys)

@@ -1,5 +1,16 @@
 //! Keys. A member is absent if the caller lacks the action of AWS's operation that returns it.
 
+/// Keys whose time the caller may not see come last.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum KeyOrder {
+    #[default]
+    Alias,
+    Newest,
+    Oldest,
+    LastUsed,
+    LongestUnused,
+}
+
 crate::messages! {
     pub struct SearchKeys {
         /// A key id, a key ARN or the start of an alias. If it is none of these: a part of an alias,
@@ -8,12 +19,17 @@ crate::messages! {
         pub state: String,
         pub usage: String,
         pub marker: String,
+        pub order: KeyOrder,
     }
 
     pub struct KeyPage {
         pub keys: Vec<KeySummary>,
         /// A page that is not full may have one too.
         pub next_marker: Option<String>,
+        /// A node before 0.4.0 knows only the order by alias.
+        pub order: KeyOrder,
+        /// Set if the node could not sort all keys that match: how many it sorted.
+        pub sorted_only: Option<usize>,
     }
 
     pub struct KeySummary {

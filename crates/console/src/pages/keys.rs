@@ -1,11 +1,20 @@
 //! The list of keys.
 
 use askama::Template;
-use keystead_review_api::{KeyPage, SearchKeys};
+use keystead_review_api::{KeyOrder, KeyPage, SearchKeys};
 
 use super::visit::{Outcome, Visit};
 use crate::form::key_link;
+use crate::problem::Problem;
 use crate::text::{Described, KeyName, Name, STATES, Time, USAGES};
+
+const ORDERS: [(&str, &str, KeyOrder); 5] = [
+    ("", "By alias", KeyOrder::Alias),
+    ("newest", "Newest first", KeyOrder::Newest),
+    ("oldest", "Oldest first", KeyOrder::Oldest),
+    ("used", "Last used first", KeyOrder::LastUsed),
+    ("unused", "Longest unused first", KeyOrder::LongestUnused),
+];
 
 #[derive(Template)]
 #[template(path = "keys.html")]
@@ -19,14 +28,16 @@ struct Keys {
 
 impl Keys {
     fn is_filtered(&self) -> bool {
-        self.search != SearchKeys::default()
+        self.search != SearchKeys { order: self.search.order, ..SearchKeys::default() }
     }
 }
 
 pub(super) async fn list(visit: &Visit<'_>) -> Outcome {
     let [text, state, usage, marker] =
         ["q", "state", "usage", "after"].map(|name| visit.form.trimmed(name));
-    let search = SearchKeys { text, state, usage, marker };
+    let known = ORDERS.into_iter().find(|(name, ..)| *name == visit.form.get("order"));
+    let (.., order) = known.ok_or_else(|| Problem::invalid("The console has no such order."))?;
+    let search = SearchKeys { text, state, usage, marker, order };
     let page = match visit.may("kms:ListKeys") {
         true => Some(visit.backend.review(&search).await?),
         false => None,

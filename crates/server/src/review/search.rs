@@ -1,11 +1,13 @@
 //! SearchKeys: keys in the order of their aliases, and then those that have none.
 //!
 //! A page takes the same time however many keys there are, because it looks at a limited number.
+//! The orders by time have no index, so each of their pages sorts the keys that match.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_access::json_service::Fault;
-use keystead_review_api::{KeyPage, KeySummary, SearchKeys};
+use keystead_review_api::{KeyOrder, KeyPage, SearchKeys};
 use keystead_state::{Key, View};
 use keystead_types::{AccountId, AliasName, KeyArn, KeyId};
 
@@ -27,17 +29,32 @@ type Places<'v> = Box<dyn Iterator<Item = Place<'v>> + 'v>;
 pub(super) fn search(reviewer: &mut Reviewer<'_>, input: &SearchKeys) -> Result<KeyPage, Fault> {
     reviewer.require("kms:ListKeys", "*")?;
     let (text, sees_aliases) = (input.text.trim(), reviewer.may_in_account("kms:ListAliases", "*"));
-    let (view, account, marker) = (reviewer.view, reviewer.account, input.marker.as_str());
+    let (view, account, is_by_alias) =
+        (reviewer.view, reviewer.account, input.order == KeyOrder::Alias);
+    let marker = if is_by_alias { input.marker.as_str() } else { "" };
     let start = alias_start(view, account, text, marker).filter(|_| sees_aliases);
     let (places, part) = match (find_by_id(reviewer, text), start) {
         (Some(places), _) => (places, String::new()),
         (None, Some(start)) => (aliases_first(view, account, start, marker)?, text.to_lowercase()),
         (None, None) => (all_keys(view, account, sees_aliases, marker)?, text.to_lowercase()),
     };
+    match is_by_alias {
+        true => Ok(page_by_alias(reviewer, places, input, &part)),
+        false => page_by_time(reviewer, places, input, &part),
+    }
+}
+
+fn page_by_alias(
+    reviewer: &Reviewer<'_>,
+    places: Places<'_>,
+    input: &SearchKeys,
+    part: &str,
+) -> KeyPage {
     let (mut page, mut places) = (KeyPage::default(), places.enumerate().peekable());
     let mut after_aliases = 0;
     while let Some((count, (marker, key))) = places.next() {
-        page.keys.extend(key.and_then(|key| summary_if_matches(reviewer, key, input, &part)));
+        let found = key.filter(|key| matches(reviewer, key, input, part));
+        page.keys.extend(found.map(|key| summarise(reviewer, key)));
         after_aliases +=
             usize::from(marker.starts_with(OTHERS) && !input.marker.starts_with(OTHERS));
         let has_searched = count == MAX_SEARCHED || after_aliases == MAX_SEARCHED_AFTER_ALIASES;
@@ -46,7 +63,52 @@ pub(super) fn search(reviewer: &mut Reviewer<'_>, input: &SearchKeys) -> Result<
             break;
         }
     }
-    Ok(page)
+    page
+}
+
+/// The marker has the rank and the id of the last key.
+fn page_by_time(
+    reviewer: &Reviewer<'_>,
+    places: Places<'_>,
+    input: &SearchKeys,
+    part: &str,
+) -> Result<KeyPage, Fault> {
+    let (last_rank, last_id) = input.marker.split_once('/').unwrap_or(("", &input.marker));
+    let after = parse_marker::<u64>(last_rank)?.zip(parse_marker::<KeyId>(last_id)?);
+    let (mut sorted, mut sorted_only) = (BTreeMap::new(), None);
+    for key in places.filter_map(|(_, key)| key) {
+        if sorted.len() == MAX_SEARCHED || reviewer.is_at_limit() {
+            sorted_only = Some(sorted.len());
+            break;
+        }
+        if matches(reviewer, key, input, part) {
+            sorted.insert((rank(reviewer, key, input.order), key.id), key);
+        }
+    }
+    let mut rest = sorted.into_iter().skip_while(|(place, _)| Some(*place) <= after);
+    let listed = Vec::from_iter(rest.by_ref().take(PAGE_KEYS));
+    Ok(KeyPage {
+        keys: listed.iter().map(|(_, key)| summarise(reviewer, key)).collect(),
+        next_marker: rest.next().and(listed.last()).map(|((rank, id), _)| format!("{rank}/{id}")),
+        order: input.order,
+        sorted_only,
+    })
+}
+
+/// The lowest rank comes first. It reveals no time that the caller may not see.
+fn rank(reviewer: &Reviewer<'_>, key: &Arc<Key>, order: KeyOrder) -> u64 {
+    const HIDDEN: u64 = u64::MAX;
+    let last_use = || reviewer.region.last_use(reviewer.view, &key.id).map_or(0, |last| last.at.0);
+    let time = match order {
+        KeyOrder::LastUsed | KeyOrder::LongestUnused => {
+            reviewer.may("kms:GetKeyLastUsage", key).then(last_use)
+        }
+        _ => reviewer.may("kms:DescribeKey", key).then_some(key.created.0),
+    };
+    time.map_or(HIDDEN, |time| match order {
+        KeyOrder::Newest | KeyOrder::LastUsed => (HIDDEN - 1).saturating_sub(time),
+        _ => time,
+    })
 }
 
 fn find_by_id<'v>(reviewer: &Reviewer<'v>, text: &str) -> Option<Places<'v>> {
@@ -119,12 +181,7 @@ fn all_keys<'v>(
 }
 
 /// A key matches only by what the caller may see of it.
-fn summary_if_matches(
-    reviewer: &Reviewer<'_>,
-    key: &Arc<Key>,
-    input: &SearchKeys,
-    part: &str,
-) -> Option<KeySummary> {
+fn matches(reviewer: &Reviewer<'_>, key: &Arc<Key>, input: &SearchKeys, part: &str) -> bool {
     let has_part = |text: &str| text.to_lowercase().contains(part);
     let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
     let is_found = part.is_empty()
@@ -136,7 +193,5 @@ fn summary_if_matches(
             && reviewer.may("kms:ListResourceTags", key));
     let fits = is(&input.state, key.state.as_str()) && is(&input.usage, key.usage.as_str());
     let has_filter = !input.state.is_empty() || !input.usage.is_empty();
-    (is_found && fits)
-        .then(|| summarise(reviewer, key))
-        .filter(|summary| !has_filter || summary.metadata.is_some())
+    is_found && fits && (!has_filter || reviewer.may("kms:DescribeKey", key))
 }
