@@ -19,21 +19,21 @@ pub(crate) struct Condition {
     /// The operator as written, for explanations.
     pub(crate) operator: String,
     pub(crate) key: String,
-    lowercase_key: String,
-    quantifier: Quantifier,
-    if_exists: bool,
-    predicate: Predicate,
+    pub(crate) lowercase_key: String,
+    pub(crate) quantifier: Quantifier,
+    pub(crate) if_exists: bool,
+    pub(crate) predicate: Predicate,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Quantifier {
+pub(crate) enum Quantifier {
     None,
     ForAll,
     ForAny,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Predicate {
+pub(crate) enum Predicate {
     /// The `Null` operator with its values: `true` matches an absent key, `false` a present key.
     Null(Vec<bool>),
     Match {
@@ -44,7 +44,7 @@ enum Predicate {
 
 /// The values that the policy lists. The request's values are compared with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum PolicyValues {
+pub(crate) enum PolicyValues {
     Text(Vec<Pattern>),
     TextIgnoringCase(Vec<Pattern>),
     Number(Relation, Vec<Decimal>),
@@ -56,7 +56,7 @@ enum PolicyValues {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Relation {
+pub(crate) enum Relation {
     Equal,
     Less,
     LessOrEqual,
@@ -66,7 +66,7 @@ enum Relation {
 
 /// An ARN pattern: either `*`, or one pattern for each of the six ARN sections.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct ArnPattern(Vec<Pattern>);
+pub(crate) struct ArnPattern(pub(crate) Vec<Pattern>);
 
 fn is_overly_permissive(quantifier: Quantifier, key: &str) -> bool {
     quantifier == Quantifier::ForAll && condition_keys::rejects_for_all_values(key)
@@ -218,18 +218,20 @@ impl Condition {
 
     /// Returns the context keys that the condition uses, in lower case.
     pub(crate) fn context_keys(&self) -> Vec<String> {
-        let patterns: Vec<&Pattern> = match &self.predicate {
+        self.variables().map(str::to_owned).chain([self.lowercase_key.clone()]).collect()
+    }
+
+    /// Returns the keys of the variables in the condition's values, in lower case.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = &str> {
+        let (texts, arns): (&[Pattern], &[ArnPattern]) = match &self.predicate {
             Predicate::Match {
                 values: PolicyValues::Text(all) | PolicyValues::TextIgnoringCase(all),
                 ..
-            } => all.iter().collect(),
-            Predicate::Match { values: PolicyValues::Arn(all), .. } => {
-                all.iter().flat_map(|pattern| &pattern.0).collect()
-            }
-            _ => Vec::new(),
+            } => (all, &[]),
+            Predicate::Match { values: PolicyValues::Arn(all), .. } => (&[], all),
+            _ => (&[], &[]),
         };
-        let variables = patterns.into_iter().flat_map(Pattern::variables).map(str::to_owned);
-        variables.chain([self.lowercase_key.clone()]).collect()
+        texts.iter().chain(arns.iter().flat_map(|arn| &arn.0)).flat_map(Pattern::variables)
     }
 
     /// Whether the condition restricts the caller to the principals listed for `aws:PrincipalArn`.

@@ -162,10 +162,7 @@ fn allow_paths<'a>(
             needs_boundary_and_session: true,
         }];
     };
-    // A service or an identity provider has no account, so it needs no identity policy.
-    let of_no_account =
-        query.caller.is_service() || (kind == Kind::Trust && query.caller.is_federated_provider());
-    let foreign = !at_home && !of_no_account;
+    let foreign = needs_identity_policy(query, kind);
     smallvec![
         AllowPath {
             allowed_by: key.exact_allow,
@@ -193,6 +190,14 @@ fn allow_paths<'a>(
             needs_boundary_and_session: true,
         },
     ]
+}
+
+/// Whether a resource policy of this kind cannot allow the request alone, even if it names the caller.
+pub(crate) fn needs_identity_policy(query: &Query<'_>, kind: Kind) -> bool {
+    // A service or an identity provider has no account, so it needs no identity policy.
+    let of_no_account =
+        query.caller.is_service() || (kind == Kind::Trust && query.caller.is_federated_provider());
+    query.caller.account() != Some(query.owner) && !of_no_account
 }
 
 /// Allows by the first path whose needs are all met. Otherwise denies, and reports what the last
@@ -316,7 +321,11 @@ impl<W> Evaluation<'_, '_, W> {
 impl Statement {
     /// Upgrades a match through `"Principal": "*"` to an exact match if a condition on
     /// `aws:PrincipalArn` selects the caller.
-    fn effective_match(&self, named: PrincipalMatch, rules: RulesVersion) -> PrincipalMatch {
+    pub(crate) fn effective_match(
+        &self,
+        named: PrincipalMatch,
+        rules: RulesVersion,
+    ) -> PrincipalMatch {
         let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
         let by_condition = || self.conditions.iter().any(Condition::restricts_principal_arn);
         if rules == RulesVersion::Current

@@ -151,6 +151,12 @@ impl Document {
         Self { kind, statements: vec![statement] }
     }
 
+    pub fn allow_all(kind: Kind) -> Self {
+        let mut document = Self::deny_all(kind);
+        document.statements[0].effect = Effect::Allow;
+        document
+    }
+
     pub fn allow_nothing(kind: Kind) -> Self {
         Self { kind, statements: Vec::new() }
     }

@@ -27,6 +27,7 @@ mod query;
 mod rename_principals;
 mod retire;
 mod rules;
+pub mod symbolic;
 mod trust;
 mod value;
 

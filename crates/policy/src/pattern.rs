@@ -8,7 +8,7 @@ use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Atom {
+pub(crate) enum Atom {
     Text(String),
     /// `?`, which matches one character.
     AnyChar,
@@ -26,7 +26,7 @@ pub(crate) struct Syntax {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Pattern(Vec<Atom>);
+pub(crate) struct Pattern(pub(crate) Vec<Atom>);
 
 impl Pattern {
     pub(crate) fn parse(mut text: &str, syntax: Syntax) -> Result<Self, Reason> {
@@ -200,7 +200,7 @@ impl Atom {
         lookup + self.literal(context).map_or(0, str::len) as u64 / 8
     }
 
-    fn literal<'a>(&'a self, context: &'a Context) -> Option<&'a str> {
+    pub(crate) fn literal<'a>(&'a self, context: &'a Context) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),
             Self::Variable(key, default) => context.variable(key).or(default.as_deref()),

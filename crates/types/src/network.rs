@@ -1,7 +1,7 @@
 //! Ranges of IP addresses.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use crate::InvalidIdentifier;
@@ -14,6 +14,20 @@ pub struct IpNetwork {
 }
 
 impl IpNetwork {
+    /// Returns the first and the last address.
+    pub fn bounds(self) -> (IpAddr, IpAddr) {
+        match self.address {
+            IpAddr::V4(address) => {
+                let host = Ipv4Addr::from_bits(u32::MAX.unbounded_shr(self.prefix_len));
+                ((address & !host).into(), (address | host).into())
+            }
+            IpAddr::V6(address) => {
+                let host = Ipv6Addr::from_bits(u128::MAX.unbounded_shr(self.prefix_len));
+                ((address & !host).into(), (address | host).into())
+            }
+        }
+    }
+
     /// Returns whether an address is in the range. An IPv4-mapped IPv6 address counts as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
         let (ours, theirs, unused) = match (self.address, address.to_canonical()) {
