@@ -182,10 +182,12 @@ impl ConditionInputs<'_> {
             context.add("aws:username", name);
         }
         self.add_principal_tags(principal, context);
-        if let Some(session) = self.session {
-            context.add("aws:TokenIssueTime", session.issued_at.to_string());
+        if let Some(issued_at) = self.token_issue_time(principal) {
+            context.add("aws:TokenIssueTime", issued_at.to_string());
             // Keystead has no MFA devices.
             context.add("aws:MultiFactorAuthPresent", "false");
+        }
+        if let Some(session) = self.session {
             if !session.source_identity.is_empty() {
                 context.add("aws:SourceIdentity", &session.source_identity);
             }
@@ -198,6 +200,19 @@ impl ConditionInputs<'_> {
                     claims.methods.iter().for_each(|method| context.add(&key("amr"), method));
                 }
             }
+        }
+    }
+
+    /// A simulated session begins at the time of its request.
+    fn token_issue_time(&self, principal: &Principal) -> Option<UnixMillis> {
+        match (self.session, self.source, principal) {
+            (Some(session), ..) => Some(session.issued_at),
+            (
+                None,
+                RequestSource::Simulation(simulation),
+                Principal::Session { .. } | Principal::Federated { .. },
+            ) => Some(simulation.time),
+            _ => None,
         }
     }
 
