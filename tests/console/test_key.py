@@ -43,7 +43,7 @@ def test_who_may_who_did_and_who_did_not(tab, node, kms, alias, arn):
         role["RoleName"]: ["statement 2 (App)", f"Assumed by {busy.name}", "app StringEquals"],
         idle.name: [f"grant {grant['GrantId']}"],
         member.name: [f"group/{group}/read"],
-        OTHER_ACCOUNT: ["If that account allows it too"],
+        OTHER_ACCOUNT: ["That account's own policies can limit this"],
     }
     for name, texts in reasons.items():
         assert all(text in tab.row(name, may).inner_text() for text in texts), tab.text

@@ -42,7 +42,8 @@ def test_who_gains_and_who_loses(tab, node, kms, alias, arn):
         " ".join(one.split()) for one in tab.page.locator(".changes > li").all_inner_texts()
     )
     assert loss.startswith(f"{old.name} user loses Encrypt Recent caller")
-    assert gain == f"{new.name} user gains Encrypt"
+    example = f"This is newly allowed: {new.arn} calls kms:Encrypt."
+    assert gain == f"{new.name} user gains Encrypt {example}"
     assert stored(kms, arn) == before
     tab.check()
     tab.press(SAVE)

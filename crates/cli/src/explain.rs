@@ -1,5 +1,7 @@
 //! `keystead explain` and `keystead who-can`: analysis of access to keys.
 
+use std::collections::HashMap;
+
 use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
@@ -9,6 +11,9 @@ use serde_json::{Value, json};
 
 use crate::arguments::NodeArguments;
 use crate::output::{self, OutputFormat};
+use crate::secret::eprint_line;
+
+const OF_EARLIER_RELEASE: &str = "The node has an earlier release. It leaves out those who need further values, and those who can give themselves access.";
 
 /// Of which Region, and how the answer is printed.
 #[derive(Args)]
@@ -86,6 +91,7 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
             "KeyArn": response.key,
             "DecidedBy": decision.by.iter().map(source_as_json).collect::<Vec<_>>(),
             "Others": others,
+            "Conditions": response.conditions,
             "Notes": response.notes,
             "EvaluatedAtIndex": response.index,
         });
@@ -100,6 +106,10 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
             output::print_table(&["Effect", "Of", "Why it did not decide"], &rows)?;
         }
         print_notes(&response.notes)?;
+        if !response.conditions.is_empty() {
+            let conditions = output::escape_controls(&response.conditions.join("; "));
+            eprint_line(&format!("\nThe answer depends on the request: {conditions}"));
+        }
     }
     Ok(decision.allowed)
 }
@@ -108,20 +118,36 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
     let supposition = Some(arguments.request.into_proto());
     let region = arguments.output.region.clone();
     let request = proto::WhoCanRequest { region, supposition };
-    let response = arguments.node.connect().await?.api().who_can(request).await.into_message()?;
+    let mut response =
+        arguments.node.connect().await?.api().who_can(request).await.into_message()?;
+    response
+        .notes
+        .extend((!response.considers_all_requests).then(|| OF_EARLIER_RELEASE.to_owned()));
+    let allowed = || response.able.iter().chain(&response.conditional);
     if arguments.output.is_json() {
-        let able: Vec<Value> = response.able.iter().map(principal_as_json).collect();
+        let able: Vec<Value> = allowed().map(principal_as_json).collect();
         let answer = json!({
             "Action": response.action,
             "KeyArn": response.key,
             "Principals": able,
+            "CanGiveThemselvesAccess": Vec::from_iter(response.escalating.iter().map(escalation_as_json)),
             "Notes": response.notes,
             "EvaluatedAtIndex": response.index,
         });
         return output::print_object(true, &answer);
     }
-    let rows: Vec<Value> = response.able.iter().map(principal_row).collect();
-    output::print_table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
+    let has_conditions = allowed().any(|able| !able.conditions.is_empty());
+    let mut columns = vec!["Principal", "Type", "Allowed by", "Assumed by"];
+    columns.extend(has_conditions.then_some("Conditions"));
+    output::print_table(&columns, &Vec::from_iter(allowed().map(principal_row)))?;
+    for (undecided, can) in [(false, "can"), (true, "may be able to")] {
+        let alike = response.escalating.iter().filter(|able| able.undecided == undecided);
+        let rows = Vec::from_iter(alike.map(principal_row));
+        if !rows.is_empty() {
+            output::print_line(&format!("\nThese {can} give themselves access:"))?;
+            output::print_table(&["Principal", "Type", "With", "Assumed by"], &rows)?;
+        }
+    }
     print_notes(&response.notes)
 }
 
@@ -132,18 +158,53 @@ fn principal_as_json(able: &proto::Able) -> Value {
         "Type": able.kind,
         "Reason": decision.reason,
         "DecidedBy": decision.by.iter().map(source_as_json).collect::<Vec<_>>(),
+        "AllowedAsAsked": decision.allowed,
+        "Conditions": able.conditions,
+        "Undecided": able.undecided,
         "TakenOnBy": able.taken_by,
+        "Paths": paths_as_json(able),
     })
 }
 
-fn principal_row(able: &proto::Able) -> Value {
-    let by = able.decision.iter().flat_map(|decision| &decision.by);
+fn escalation_as_json(able: &proto::Able) -> Value {
     json!({
         "Principal": able.principal,
         "Type": able.kind,
-        "Allowed by": by.map(describe_source).collect::<Vec<_>>().join(" and "),
-        "Assumed by": able.taken_by.join(", "),
+        "With": able.escalations,
+        "Undecided": able.undecided,
+        "TakenOnBy": able.taken_by,
+        "Paths": paths_as_json(able),
     })
+}
+
+fn paths_as_json(able: &proto::Able) -> Value {
+    let paths = able.paths.iter().map(|proto::RolePath { principal, through, conditions }| {
+        json!({ "Principal": principal, "Through": through, "Conditions": conditions })
+    });
+    paths.collect()
+}
+
+fn principal_row(able: &proto::Able) -> Value {
+    let reason = able.decision.as_ref().map_or("", |decision| &decision.reason);
+    let doubt = if able.undecided { " (undecided: a request may meet them)" } else { "" };
+    let paths = HashMap::<_, _>::from_iter(able.paths.iter().map(|path| (&path.principal, path)));
+    let names = able
+        .taken_by
+        .iter()
+        .map(|name| paths.get(name).copied().map_or(name.clone(), describe_path));
+    json!({
+        "Principal": able.principal,
+        "Type": able.kind,
+        "Allowed by": reason.trim_start_matches("allowed by "),
+        "Assumed by": Vec::from_iter(names).join(", "),
+        "Conditions": able.conditions.join("; ") + doubt,
+        "With": able.escalations.join(", "),
+    })
+}
+
+fn describe_path(proto::RolePath { principal, through, conditions }: &proto::RolePath) -> String {
+    let through = (!through.is_empty()).then(|| format!("through {}", through.join(" and ")));
+    format!("{principal} ({})", [through.as_slice(), conditions].concat().join("; "))
 }
 
 impl OutputArguments {

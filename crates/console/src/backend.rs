@@ -82,7 +82,7 @@ impl Backend {
         let output =
             match account.call(api::SERVICE, &target, &serde_json::to_value(input)?, None).await {
                 Err(error) if error_code(&error) == Some("UnknownOperationException") => {
-                    return Err(error.context("this needs a node of Keystead 0.3 or later"));
+                    return Err(error.context("this needs a node of a later release of Keystead"));
                 }
                 output => output?,
             };

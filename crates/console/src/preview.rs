@@ -1,17 +1,25 @@
-//! The preview of a key policy, as the console and `keystead key put-policy --plan` show it.
+//! The preview of a change of access, as the console and `keystead key` show it.
 
 use anyhow::Result;
-use keystead_review_api::{self as api, AccessChange};
+use keystead_review_api::{self as api, AccessChange, Difference, Operation};
 
 use crate::backend::Backend;
 use crate::text::{Actions, is_use};
 use crate::usage::{Usage, Use, Who};
 
+/// A page of the console asks for so many pages of a preview. Each takes the node a few seconds at most.
+pub(crate) const PAGES_IN_CONSOLE: usize = 3;
+const LATER_GAINS: &str = "This policy may allow more than the old one once users, roles, their policies, tags or aliases change.";
+
 pub struct Preview {
+    pub key_arn: String,
     pub mistake: Option<api::Mistake>,
     pub locks_out: bool,
+    pub may_allow_more_later: bool,
     /// The riskiest come first.
     pub rows: Vec<Row>,
+    /// Whether there is a proof that the rows have all changes.
+    pub is_complete: bool,
     /// What the preview may lack.
     pub warnings: Vec<String>,
 }
@@ -24,18 +32,47 @@ pub struct Row {
 
 impl Row {
     pub fn effect(&self) -> &'static str {
-        match (&self.change.before, &self.change.after) {
-            (None, _) => "gains",
-            (_, None) => "loses",
-            (_, Some(after)) if after.is_empty() => "gains, without conditions,",
+        let AccessChange { before, after, gain, loss, .. } = &self.change;
+        let is_certain = gain.iter().chain(loss).any(|one| one.example.is_some());
+        match (before, after, gain, loss) {
+            (.., Some(_), None) if !is_certain => "may gain",
+            (.., None, Some(_)) if !is_certain => "may lose",
+            (.., Some(_), Some(_)) if !is_certain => "may gain or lose",
+            (None, ..) => "gains",
+            (_, None, ..) => "loses",
+            (Some(before), Some(after), ..) if after.is_empty() && !before.is_empty() => {
+                "gains, without conditions,"
+            }
+            (.., Some(_), None) => "gains, under wider conditions,",
             _ => "keeps, under other conditions,",
         }
     }
 
     /// Whether the principal can then do less, or may.
     pub fn is_loss(&self) -> bool {
-        self.change.before.is_some()
-            && self.change.after.as_ref().is_none_or(|after| !after.is_empty())
+        match &self.change {
+            // A node of release 0.3.0 only lists the conditions.
+            AccessChange { gain: None, loss: None, before, after, .. } => {
+                before.is_some() && after.as_ref().is_none_or(|after| !after.is_empty())
+            }
+            change => change.loss.is_some(),
+        }
+    }
+
+    pub fn is_gain(&self) -> bool {
+        self.change.gain.is_some() || !self.is_loss()
+    }
+
+    /// A sentence about a request that is newly allowed, and one about a request that is no longer.
+    pub fn evidence(&self) -> Vec<String> {
+        let sentence = |difference: &Option<Difference>, what| {
+            difference.as_ref().map(|difference| match &difference.example {
+                Some(example) => format!("This is {what}: {example}."),
+                None => format!("Some requests may be {what}; the analysis cannot decide."),
+            })
+        };
+        let gain = sentence(&self.change.gain, "newly allowed");
+        gain.into_iter().chain(sentence(&self.change.loss, "no longer allowed")).collect()
     }
 
     /// Whether the change may stop an application that uses the key.
@@ -46,7 +83,7 @@ impl Row {
     }
 
     pub fn opens_to_all(&self) -> bool {
-        self.change.kind == api::PrincipalKind::Anyone && !self.is_loss()
+        self.change.kind == api::PrincipalKind::Anyone && self.is_gain()
     }
 
     /// The conditions after the change, or those of what is lost.
@@ -66,23 +103,56 @@ fn who(change: &AccessChange) -> Who<'_> {
 }
 
 impl Preview {
-    pub async fn make(
+    pub async fn of_policy(
         backend: &Backend,
         caller: &api::Caller,
         key_arn: &str,
         policy: &str,
+        max_pages: usize,
     ) -> Result<Self> {
-        let input = api::PreviewKeyPolicy { key_id: key_arn.to_owned(), policy: policy.to_owned() };
-        let api::Preview { mistake, locks_out, unknown_actions, changes, is_complete } =
-            backend.review(&input).await?;
+        let page = |marker| api::PreviewKeyPolicy {
+            key_id: key_arn.into(),
+            policy: policy.into(),
+            marker,
+        };
+        Ok(Self::new(backend, caller, key_arn, read_pages(backend, max_pages, page).await?).await)
+    }
+
+    pub(crate) async fn of_change(
+        backend: &Backend,
+        caller: &api::Caller,
+        change: &api::PreviewKeyChange,
+    ) -> Result<Self> {
+        let page = |marker| api::PreviewKeyChange { marker, ..change.clone() };
+        let found = read_pages(backend, PAGES_IN_CONSOLE, page).await?;
+        Ok(Self::new(backend, caller, &change.key_id, found).await)
+    }
+
+    /// What stands in the place of the rows if there are none.
+    pub fn without_rows(&self) -> &'static str {
+        match self.is_complete {
+            true => "Nobody gains or loses an action.",
+            false => "No change was found, but some principals may gain or lose an action.",
+        }
+    }
+
+    async fn new(
+        backend: &Backend,
+        caller: &api::Caller,
+        key_arn: &str,
+        found: api::Preview,
+    ) -> Self {
+        let gap = gap_of(&found);
+        let api::Preview {
+            mistake, locks_out, unknown_actions, changes, may_allow_more_later, ..
+        } = found;
         let unknown = unknown_actions
             .iter()
             .map(|action| format!("There is no action {action}. Is it misspelt?"));
-        let (mut warnings, mut usage) = (Vec::from_iter(unknown), None);
-        if mistake.is_none() && !is_complete {
-            warnings.push(
-                "The account has too many principals: the changes for some are missing.".to_owned(),
-            );
+        let is_complete = gap.is_none();
+        let (mut warnings, mut usage) = (Vec::from_iter(unknown.chain(gap)), None);
+        if may_allow_more_later && changes.iter().all(|change| change.gain.is_none()) {
+            warnings.push(LATER_GAINS.to_owned());
         }
         if !caller.allowed.iter().any(|action| action == "cloudtrail:LookupEvents") {
             warnings.push(
@@ -106,6 +176,43 @@ impl Preview {
         };
         let mut rows: Vec<_> = changes.into_iter().map(row).collect();
         rows.sort_by_key(|row| (!row.opens_to_all(), !row.may_break(), !row.is_loss()));
-        Ok(Self { mistake, locks_out, rows, warnings })
+        Self {
+            key_arn: key_arn.to_owned(),
+            mistake,
+            locks_out,
+            may_allow_more_later,
+            rows,
+            is_complete,
+            warnings,
+        }
     }
+}
+
+async fn read_pages<O: Operation<Output = api::Preview>>(
+    backend: &Backend,
+    max_pages: usize,
+    page: impl Fn(String) -> O,
+) -> Result<api::Preview> {
+    let mut all = backend.review(&page(String::new())).await?;
+    for _ in 1..max_pages {
+        let Some(marker) = all.next_principal.take() else { break };
+        let next = backend.review(&page(marker)).await?;
+        all.changes.extend(next.changes);
+        all = api::Preview {
+            changes: all.changes,
+            may_allow_more_later: all.may_allow_more_later,
+            ..next
+        };
+    }
+    Ok(all)
+}
+
+fn gap_of(preview: &api::Preview) -> Option<String> {
+    if !preview.compares_all_requests && preview.mistake.is_none() {
+        return Some("The node has release 0.3.0, whose preview can miss changes.".to_owned());
+    }
+    let next = preview.next_principal.as_ref()?;
+    Some(format!(
+        "The preview stops before {next}. The principals from there on may gain or lose too."
+    ))
 }

@@ -51,6 +51,8 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
 pub(crate) trait Name {
     /// The last part of a principal's ARN.
     fn short(&self) -> String;
+    /// Like `short`, but names the account if it is not that of the ARN `other`.
+    fn short_beside(&self, other: &str) -> String;
     /// An action without `kms:`.
     fn operation(&self) -> &str;
     /// The text with a capital letter.
@@ -64,11 +66,21 @@ impl Name for str {
         match self.splitn(6, ':').collect::<Vec<_>>()[..] {
             ["*"] => "Every other account".to_owned(),
             [_, _, _, _, account, "root"] => format!("account {account}"),
+            [.., "federated-user/*"] => "Federated users".to_owned(),
             [_, _, "sts", _, _, name] => {
                 name.split_once('/').map_or(name, |(_, rest)| rest).to_owned()
             }
             [_, _, _, _, _, name] => name.rsplit('/').next().unwrap_or(name).to_owned(),
             _ => self.to_owned(),
+        }
+    }
+
+    fn short_beside(&self, other: &str) -> String {
+        match self.split(':').nth(4).filter(|it| Some(*it) != other.split(':').nth(4)) {
+            Some(account) if !self.ends_with(":root") => {
+                format!("{} of account {account}", self.short())
+            }
+            _ => self.short(),
         }
     }
 

@@ -177,6 +177,10 @@ impl Usage {
     fn last_use(&self, who: Who<'_>) -> Option<u64> {
         let time = match who.kind {
             PrincipalKind::Anyone => self.foreign_use,
+            PrincipalKind::Session if who.name.ends_with('*') => {
+                let start = who.name.trim_end_matches('*');
+                self.sessions.iter().filter(|(arn, _)| arn.starts_with(start)).map(|it| *it.1).max()
+            }
             PrincipalKind::Session => self.sessions.get(who.name).copied(),
             _ => self.callers.get(&who.in_trail())?.last_use,
         };

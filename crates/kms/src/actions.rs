@@ -19,6 +19,8 @@ pub struct Action {
     pub default_conditions: ConditionValues<'static>,
     /// Whether a request may name the key by an alias.
     pub accepts_alias: bool,
+    /// Whether a service may make the request on behalf of a principal.
+    pub is_allowed_via_service: bool,
     /// Set if a request needs this action on a second resource besides the key: `*` or `the alias`.
     pub other_resource: Option<&'static str>,
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
@@ -65,6 +67,7 @@ impl ActionCollector {
                 name: target.action,
                 default_conditions: target.condition_values.clone_simple_values(),
                 accepts_alias: related().any(|other| other.accepts_alias()),
+                is_allowed_via_service: rules.allowed_via_service,
                 other_resource: related().find_map(|other| other.non_key_description()),
                 add_cross_resource_conditions: rules.add_cross_resource_conditions,
             };

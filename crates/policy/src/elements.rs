@@ -87,6 +87,11 @@ pub fn matches_action(text: &str, known: &str) -> bool {
     pattern.is_ok_and(|pattern| pattern.matches(&known.to_ascii_lowercase(), &Context::new()))
 }
 
+/// Whether `text`, a pattern without variables from a `Resource` element, matches an ARN.
+pub fn matches_resource(text: &str, arn: &str) -> bool {
+    parse_resource(text, false).is_ok_and(|pattern| pattern.matches(arn, &Context::new()))
+}
+
 /// Parses `*` or an ARN. Sections that are omitted at the end of the ARN match anything.
 pub(crate) fn parse_resource(text: &str, variables: bool) -> Result<Pattern, Reason> {
     let pattern = Pattern::parse(text, Syntax { wildcards: true, variables })?;

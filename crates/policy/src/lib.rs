@@ -5,7 +5,6 @@
 //! records the result of every statement.
 #![forbid(unsafe_code)]
 
-mod assumption;
 mod caller;
 mod changed_semantics;
 mod condition;
@@ -22,7 +21,6 @@ mod grant;
 mod json;
 mod kind;
 mod pattern;
-mod public_access;
 mod query;
 mod rename_principals;
 mod retire;
@@ -31,7 +29,6 @@ pub mod symbolic;
 mod trust;
 mod value;
 
-pub use assumption::Assumption;
 pub use caller::{Caller, NamedPrincipal};
 pub use condition_keys::{ConditionKey, ConditionValueType, condition_key};
 pub use context::Context;
@@ -40,7 +37,7 @@ pub use decision_cost::{MAX_DECISION_STEPS, decision_step_bound};
 pub use document::{
     Document, Effect, MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, MAX_TRUST_POLICY_BYTES,
 };
-pub use elements::matches_action;
+pub use elements::{matches_action, matches_resource};
 pub use error::{PolicyError, Reason};
 pub use grant::OPERATIONS_WITHOUT_CONTEXT;
 pub use kind::Kind;

@@ -158,7 +158,7 @@ impl RegionServer {
         self.propose(self.system_command(operation)?).await
     }
 
-    pub(crate) fn system_command(&self, operation: command::Operation) -> Result<Command, Error> {
+    pub fn system_command(&self, operation: command::Operation) -> Result<Command, Error> {
         Ok(Command {
             // The id makes retries safe during a leader election.
             request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),

@@ -46,6 +46,7 @@ operations! {
     ListKeyAccess -> KeyAccess,
     ExplainAccess -> Explanation,
     PreviewKeyPolicy -> Preview,
+    PreviewKeyChange -> Preview,
     ListPrincipals -> Principals,
     ListReachableKeys -> ReachableKeys,
     GetNodeHealth -> NodeHealth,

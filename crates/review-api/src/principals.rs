@@ -1,6 +1,6 @@
 //! The caller, and the users and roles of an account.
 
-use crate::access::{PrincipalKind, Right};
+use crate::access::{Escalation, PrincipalKind, Right, RolePath};
 use crate::keys::KeySummary;
 
 crate::messages! {
@@ -46,11 +46,23 @@ crate::messages! {
         pub keys: Vec<ReachableKey>,
         /// How many keys were left out because the caller may not read their policies.
         pub hidden_count: usize,
+        /// Whether the time ran out before the roles that the principal can assume were found.
+        pub lacks_roles: bool,
         pub next_marker: Option<String>,
     }
 
     pub struct ReachableKey {
         pub key: KeySummary,
         pub rights: Vec<Right>,
+        pub escalations: Vec<Escalation>,
+        pub as_others: Vec<AssumedAccess>,
+    }
+
+    /// What a principal may do as a role, as a named session or as a federated user.
+    pub struct AssumedAccess {
+        pub principal: String,
+        pub path: RolePath,
+        pub rights: Vec<Right>,
+        pub escalations: Vec<Escalation>,
     }
 }

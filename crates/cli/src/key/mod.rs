@@ -82,6 +82,16 @@ enum KeyCommand {
         #[arg(long)]
         plan: bool,
     },
+    /// Fail if a key policy gives anyone new access, or may; changes nothing.
+    CheckPolicy {
+        /// Key id, ARN or alias.
+        key: String,
+        /// JSON file with the policy, or - for standard input.
+        file: PathBuf,
+        /// Also fail if it may give new access after a change of users, roles, tags or aliases.
+        #[arg(long)]
+        strict: bool,
+    },
     /// Show when each node erased deleted or expired key material from its disk; for operators.
     #[command(mut_arg("key_id", |key| key.help("Key id or ARN, also of a deleted key")))]
     ErasureStatus(AdminKeyArguments),
@@ -149,6 +159,9 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         }
         KeyCommand::PutPolicy { key, file, plan: true } => {
             policy::plan(client().await?, json, &key, &file).await
+        }
+        KeyCommand::CheckPolicy { key, file, strict } => {
+            policy::check(client().await?, json, &key, &file, strict).await
         }
         KeyCommand::ErasureStatus(_) | KeyCommand::Withdraw(_)
             if arguments.profile.profile.is_some() =>

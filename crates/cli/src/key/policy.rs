@@ -1,4 +1,4 @@
-//! `keystead key get-policy` and `put-policy`.
+//! `keystead key get-policy`, `put-policy` and `check-policy`.
 
 use std::io::stdin;
 use std::path::Path;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use keystead_aws_client::{Client, json_string_field};
 use keystead_console::preview::{Preview, Row};
 use keystead_console::{AccountAccess, Backend};
-use keystead_review_api::{GetCaller, Mistake};
+use keystead_review_api::{AccessChange, GetCaller, Mistake};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -42,29 +42,75 @@ pub(super) async fn put(client: &Client, json: bool, key: &str, file: &Path) -> 
 
 /// Shows what `put` would change. Fails for a policy that `put` would fail for.
 pub(super) async fn plan(client: Client, json: bool, key: &str, file: &Path) -> Result<()> {
-    let (policy, key) = (read(file)?, resolve_alias(&client, key).await?);
-    let backend = Backend { account: Some(AccountAccess::fixed(client)), operator: None };
-    let preview =
-        Preview::make(&backend, &backend.review(&GetCaller {}).await?, &key, &policy).await?;
-    if let Some(Mistake { message, line }) = preview.mistake {
-        bail!(
-            "{}{}: {message}",
-            file.display(),
-            line.map(|line| format!(", line {line}")).unwrap_or_default()
-        );
-    }
-    let rows: Vec<_> = preview.rows.iter().map(|row| describe(row, json)).collect();
-    match (json, rows.is_empty()) {
-        (true, _) => output::print_object(true, &json!({ "Changes": rows }))?,
-        (false, true) => output::print_line("Nobody gains or loses an action.")?,
-        (false, false) => output::print_table(
-            &["Principal", "LastUsed", "Effect", "Actions", "Conditions"],
-            &rows,
-        )?,
-    }
-    preview.warnings.iter().for_each(|warning| eprint_line(&output::escape_controls(warning)));
+    let preview = preview(client, key, file).await?;
+    print_changes(&preview, json, preview.without_rows())?;
     ensure!(!preview.locks_out, "this policy would lock you out: you could never change it again");
     Ok(())
+}
+
+/// Succeeds only with a proof that the policy allows no request that is denied now.
+pub(super) async fn check(
+    client: Client,
+    json: bool,
+    key: &str,
+    file: &Path,
+    is_strict: bool,
+) -> Result<()> {
+    let mut preview = preview(client, key, file).await?;
+    ensure!(preview.is_complete, "this check needs a node of Keystead 0.4 or later");
+    preview.rows.retain(Row::is_gain);
+    print_changes(&preview, json, "The policy gives no new access now.")?;
+    let mut gains = preview.rows.iter().flat_map(|row| &row.change.gain);
+    let gives = if gains.any(|gain| gain.example.is_some()) { "gives" } else { "may give" };
+    ensure!(preview.rows.is_empty(), "the policy {gives} new access");
+    ensure!(!is_strict || !preview.may_allow_more_later, "the policy may give new access later");
+    Ok(())
+}
+
+async fn preview(client: Client, key: &str, file: &Path) -> Result<Preview> {
+    let (policy, key) = (read(file)?, resolve_alias(&client, key).await?);
+    let backend = Backend { account: Some(AccountAccess::fixed(client)), operator: None };
+    let caller = backend.review(&GetCaller {}).await?;
+    let preview = Preview::of_policy(&backend, &caller, &key, &policy, usize::MAX).await?;
+    if let Some(Mistake { message, line }) = preview.mistake {
+        let line = line.map(|line| format!(", line {line}")).unwrap_or_default();
+        bail!("{}{line}: {message}", file.display());
+    }
+    Ok(preview)
+}
+
+fn print_changes(preview: &Preview, json: bool, if_none: &str) -> Result<()> {
+    let rows: Vec<_> = preview.rows.iter().map(|row| describe(row, json)).collect();
+    if json {
+        output::print_object(
+            true,
+            &json!({ "Changes": rows, "IsComplete": preview.is_complete, "MayAllowMoreLater": preview.may_allow_more_later }),
+        )?;
+    } else if rows.is_empty() {
+        output::print_line(if_none)?;
+    } else {
+        output::print_table(&["Principal", "LastUsed", "Effect", "Actions", "Conditions"], &rows)?;
+        output::print_line("")?;
+        preview.rows.iter().flat_map(details).try_for_each(|line| output::print_escaped(&line))?;
+    }
+    preview.warnings.iter().for_each(|warning| eprint_line(&output::escape_controls(warning)));
+    Ok(())
+}
+
+fn details(row: &Row) -> Vec<String> {
+    let AccessChange { principal, assumed_by, lacks_paths, gain, loss, .. } = &row.change;
+    let mut lines = row.evidence();
+    for (line, difference) in lines.iter_mut().zip(gain.iter().chain(loss)) {
+        if difference.example.is_none() {
+            line.insert_str(0, &format!("{principal}: "));
+        }
+    }
+    if *lacks_paths {
+        lines.push("  The time ran out before it was known who may assume that role.".to_owned());
+    } else if !assumed_by.is_empty() {
+        lines.push(format!("  Assumed by {}", assumed_by.join(", ")));
+    }
+    lines
 }
 
 fn describe(row: &Row, json: bool) -> Value {
@@ -72,6 +118,8 @@ fn describe(row: &Row, json: bool) -> Value {
     let mut described = json!({ "Principal": change.principal, "LastUsed": last_used, "Effect": row.effect(), "Actions": change.actions });
     if json {
         (described["Before"], described["After"]) = (json!(change.before), json!(change.after));
+        (described["Gain"], described["Loss"]) = (json!(change.gain), json!(change.loss));
+        described["AssumedBy"] = json!((!change.lacks_paths).then_some(&change.assumed_by));
     } else {
         described["Actions"] = row.short_actions().into();
         described["Conditions"] = row.conditions().join("; ").into();
@@ -79,7 +127,7 @@ fn describe(row: &Row, json: bool) -> Value {
     described
 }
 
-fn read(file: &Path) -> Result<String> {
+pub(super) fn read(file: &Path) -> Result<String> {
     let policy = named(Some(file))
         .map_or_else(|| keystead_text_file::read_from(stdin()), keystead_text_file::read);
     policy.with_context(|| format!("read {}", file.display()))

@@ -1,8 +1,7 @@
 //! Rewrites a key policy, so that it decides for the copy as it does for the original.
 
-use keystead_policy::{Caller, Context, Document, Kind};
-use keystead_types::AccountId;
-use serde_json::{Value, json};
+use keystead_policy::{Document, Kind, matches_resource};
+use serde_json::Value;
 
 /// No key has this ARN.
 const NO_KEY: &str = "arn:aws:kms:*:*:key/none";
@@ -47,7 +46,7 @@ fn replace_resources(policy: &str, arn: &str, notes: &mut Vec<String>) -> Result
             Some(old) if old.contains("${") => {
                 return Err(format!("the resource {old} has a variable, and may not match a copy"));
             }
-            Some(old) if matches(old, arn) => "*",
+            Some(old) if matches_resource(old, arn) => "*",
             Some(old) if old.contains(['*', '?']) => NO_KEY,
             Some(_) => continue,
         };
@@ -65,17 +64,6 @@ fn items(one_or_list: &mut Value) -> &mut [Value] {
         Value::Array(items) => items,
         one => std::slice::from_mut(one),
     }
-}
-
-/// Asks the evaluator of policies whether a resource matches a key.
-fn matches(resource: &str, arn: &str) -> bool {
-    let open =
-        json!({ "Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": resource });
-    let policy = json!({ "Version": "2012-10-17", "Statement": open }).to_string();
-    let anyone = AccountId::from_number(1).map(Caller::root);
-    Document::parse(Kind::Key, &policy).ok().zip(anyone).is_some_and(|(document, anyone)| {
-        !document.public_statements(&anyone, arn, &[Context::new()]).is_empty()
-    })
 }
 
 /// Replaces an account id where it is a whole string, or the account of an ARN.

@@ -5,16 +5,17 @@ use std::sync::PoisonError;
 use askama::Template;
 use keystead_aws_client::json_string_field;
 use keystead_crypto::random;
-use keystead_review_api::{GetKeyDetails, KeyDetails};
+use keystead_review_api::{GetKeyDetails, KeyDetails, PreviewKeyChange, action};
 use keystead_types::lower_hex;
 use serde_json::json;
 
 use super::key::usage_of;
-use super::visit::{Answer, Notice, Outcome, Part, Visit};
+use super::visit::{Allowed, Answer, Notice, Outcome, Part, Visit};
 use crate::change::{Change, read_new_key};
 use crate::form::{Form, key_link};
+use crate::preview::Preview;
 use crate::problem::Problem;
-use crate::text::{Name, Time};
+use crate::text::{Actions, Kind, Name, Time};
 use crate::usage::Usage;
 
 #[derive(Template)]
@@ -26,6 +27,8 @@ struct Confirmation<'a> {
     /// Set if the change stops the use of the key.
     usage: Option<Part<Usage>>,
     last_use: Option<u64>,
+    /// Set if policies or grants may decide otherwise after the change.
+    preview: Option<Part<Preview>>,
 }
 
 impl Confirmation<'_> {
@@ -50,12 +53,39 @@ pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
         Some(key) if change.stops_use => Some(usage_of(visit, key).await),
         _ => None,
     };
+    let preview = match &key {
+        Some(key) => preview(visit, key, &change).await,
+        None => None,
+    };
     let back = key.as_ref().map_or("keys".to_owned(), |key| key_link(&key.summary.arn));
     let last_use = key.and_then(|key| key.summary.last_use?.time);
     visit.show(
         &change.title,
-        &Confirmation { change: &change, form: &visit.form, back, usage, last_use },
+        &Confirmation { change: &change, form: &visit.form, back, usage, last_use, preview },
     )
+}
+
+async fn preview(visit: &Visit<'_>, key: &KeyDetails, change: &Change) -> Option<Part<Preview>> {
+    let name = match change.operation {
+        "TagResource" | "UntagResource" | "RevokeGrant" => visit.form.get("name"),
+        "CreateAlias" | "DeleteAlias" => json_string_field(&change.input, "AliasName"),
+        _ => return None,
+    };
+    if !key.allows(action::PREVIEW_KEY_POLICY) {
+        let needed = action::PREVIEW_KEY_POLICY;
+        return Some(Err(format!(
+            "To see who gains and loses, you need {needed} and kms:GetKeyPolicy."
+        )));
+    }
+    let input = PreviewKeyChange {
+        key_id: key.summary.arn.clone(),
+        operation: change.operation.to_owned(),
+        name: name.to_owned(),
+        value: visit.form.get("value").to_owned(),
+        marker: String::new(),
+    };
+    let preview = Preview::of_change(visit.backend, &visit.caller, &input).await;
+    Some(preview.map_err(|error| format!("It is not known who gains or loses: {error:#}")))
 }
 
 pub(super) async fn make(visit: &Visit<'_>) -> Outcome {

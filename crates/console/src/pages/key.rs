@@ -21,6 +21,8 @@ struct KeyPage<'a> {
     /// These two are `None` if the user may not see them.
     access: Option<Part<KeyAccess>>,
     usage: Option<Part<Usage>>,
+    /// The principal at which `access` begins; empty for the first.
+    from: &'a str,
     trial: Option<TrialForm<'a>>,
 }
 
@@ -31,6 +33,10 @@ impl KeyPage<'_> {
 
     fn link_to(&self, page: &str, field: &str) -> String {
         link(page, &[(field, &self.key.summary.arn)])
+    }
+
+    fn link_from(&self, principal: &str) -> String {
+        link("key", &[("id", &self.key.summary.arn), ("from", principal)])
     }
 
     fn is_doomed(&self) -> bool {
@@ -82,13 +88,17 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
     let usage = visit.may("cloudtrail:LookupEvents").then_some(usage);
     let own_rights = OwnRights::on_key(visit, &key, &about);
     let trial = TrialForm::for_key(visit, &key);
-    visit.show(key.summary.name(), &KeyPage { key: &key, about, own_rights, access, usage, trial })
+    let from = visit.form.get("from");
+    visit.show(
+        key.summary.name(),
+        &KeyPage { key: &key, about, own_rights, access, usage, from, trial },
+    )
 }
 
 async fn access_to(visit: &Visit<'_>, key: &KeyDetails) -> Option<Part<KeyAccess>> {
-    let key_id = key.summary.arn.clone();
+    let (key_id, marker) = (key.summary.arn.clone(), visit.form.trimmed("from"));
     match key.allows(action::LIST_KEY_ACCESS) {
-        true => Some(visit.backend.review(&ListKeyAccess { key_id }).await.map_err(failed)),
+        true => Some(visit.backend.review(&ListKeyAccess { key_id, marker }).await.map_err(failed)),
         false => None,
     }
 }

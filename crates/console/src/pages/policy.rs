@@ -10,7 +10,7 @@ use serde_json::json;
 use super::visit::{Allowed, Notice, Outcome, Visit};
 use crate::form::key_link;
 use crate::policy_edit::{readable, with_allowance};
-use crate::preview::Preview;
+use crate::preview::{PAGES_IN_CONSOLE, Preview};
 use crate::problem::Problem;
 use crate::text::{Actions, KeyName, Kind, Name, Time, command};
 
@@ -88,8 +88,14 @@ impl<'a> Editor<'a> {
         self.is_submitted = true;
         if self.key.allows(action::PREVIEW_KEY_POLICY) && !self.is_outdated() {
             self.preview = Some(
-                Preview::make(visit.backend, &visit.caller, &self.key.summary.arn, &self.text)
-                    .await?,
+                Preview::of_policy(
+                    visit.backend,
+                    &visit.caller,
+                    &self.key.summary.arn,
+                    &self.text,
+                    PAGES_IN_CONSOLE,
+                )
+                .await?,
             );
         }
         self.show(visit)

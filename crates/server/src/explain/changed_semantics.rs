@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
+use keystead_analysis::Actor;
 use keystead_policy::{Context, Document, NamedPrincipal};
 use keystead_state::{Key, NamedPolicy, View};
 use keystead_types::{KeyArn, Principal, Region};
@@ -131,7 +132,12 @@ fn all_principals(view: &View) -> impl Iterator<Item = Principal> {
             session: "session".into(),
         })
     });
-    super::roles::all_roots_and_users(view).chain(roles)
+    let roots_and_users = view.accounts().flat_map(|account| {
+        let users = view.users_of(account.id, None);
+        let users = users.filter_map(|user| Actor::user(user).principal().cloned());
+        std::iter::once(Principal::Root(account.id)).chain(users)
+    });
+    roots_and_users.chain(roles)
 }
 
 /// Returns the condition keys that describe a principal, independent of any request.

@@ -4,8 +4,8 @@
 mod changed_semantics;
 mod erasure;
 mod fips_report;
+mod other_ways;
 mod report;
-pub(crate) mod roles;
 mod simulated_request;
 #[cfg(test)]
 mod tests;
@@ -13,17 +13,24 @@ mod to_proto;
 mod who_can;
 
 use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use keystead_access::authorisation_query::{AuthorisationQuery, PreparedGrant, Requester};
 use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_admin_api::proto;
+use keystead_analysis::{Actor, Analysis, Given, World};
 use keystead_kms::actions::Action;
+use keystead_region::accounts::SessionOwner;
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, View};
+use keystead_state::{Key, Role, View};
 use keystead_types::{AccountId, IamArn, KeyState, Principal, RootOrUserArn, SessionArn};
 use simulated_request::SimulatedRequest;
 
 pub use changed_semantics::{ReinterpretedStatement, reinterpreted_statements};
+
+/// After this time, the analysis for an operator says what it could not decide.
+const TIME_LIMIT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ExplainError {
@@ -41,14 +48,54 @@ pub(crate) struct Explainer<'a> {
     pub(crate) view: &'a View,
 }
 
-impl Explainer<'_> {
+impl<'a> Explainer<'a> {
+    /// Returns all accounts, without a time limit.
+    pub(crate) fn world(&self) -> World<'a> {
+        let (view, now) = (self.view, keystead_region::clock::now().max(self.view.clock()));
+        World { view, region: self.region.name(), now, only_account: None, deadline: None }
+    }
+
+    fn analysis(&self) -> Analysis<'a> {
+        Analysis::new(World { deadline: Some(Instant::now() + TIME_LIMIT), ..self.world() })
+    }
+
+    /// Returns the roles that a user or a role can assume, directly or by role chaining.
+    pub(crate) fn reachable_roles(
+        &self,
+        account: AccountId,
+        owner: &SessionOwner,
+    ) -> Option<Vec<Arc<Role>>> {
+        let actor = match owner {
+            SessionOwner::Root => return None,
+            SessionOwner::User { name, .. } => {
+                Actor::user(self.view.user_named(account, &name.parse().ok()?)?)
+            }
+            SessionOwner::Role(name) => {
+                Actor::role(self.view.role_named(account, &name.parse().ok()?)?)
+            }
+        };
+        let reached = Analysis::new(self.world()).roles_reached_by(&actor).ok()?;
+        Some(reached.into_iter().map(|reached| reached.role).collect())
+    }
+
     /// Returns whether a principal may perform an action on a key, and how each policy contributes.
     pub(crate) fn explain(
         &self,
         principal: &str,
         asked: &proto::Supposition,
     ) -> Result<proto::ExplainResponse, ExplainError> {
-        let principal = self.resolve_principal(principal)?;
+        self.explain_in(&self.analysis(), principal, asked)
+    }
+
+    /// `analysis` finds what other values and other roles would allow.
+    pub(crate) fn explain_in(
+        &self,
+        analysis: &Analysis<'_>,
+        principal: &str,
+        asked: &proto::Supposition,
+    ) -> Result<proto::ExplainResponse, ExplainError> {
+        let (actor, principal) =
+            (self.resolve_actor(principal)?, self.resolve_principal(principal)?);
         let simulated = SimulatedRequest::parse(asked)?;
         let account = simulated.account.unwrap_or(principal.account());
         let resource = simulated.resolve_resource(self, account)?;
@@ -64,7 +111,17 @@ impl Explainer<'_> {
             answer.ok_or_else(|| ExplainError::NotFound("Nobody owns the key.".into()))?;
         let mut notes = obstacle_notes(simulated.action, key);
         notes.extend(child_grant_note(resource.action, &decision));
+        let mut conditions = Vec::new();
+        if suspended.is_none() {
+            let rights = analysis.rights(&actor, key, Some(resource.action), Given::NOTHING);
+            conditions.extend(rights.into_iter().flat_map(|right| right.conditions));
+            if !decision.allowed {
+                let given = simulated.given();
+                notes.extend(other_ways::notes(analysis, &actor, key, resource.action, &given));
+            }
+        }
         Ok(proto::ExplainResponse {
+            conditions,
             principal: principal.to_string(),
             action: resource.action.to_owned(),
             key: resource.arn_for_policies(self.region.name()),
@@ -75,15 +132,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// Returns a simulated request context with the current time and no other values.
-    fn empty_simulation(&self) -> Simulation {
-        Simulation { time: keystead_region::clock::now(), overrides: Vec::new() }
-    }
-
-    pub(crate) fn condition_inputs<'c>(
-        &'c self,
-        simulation: &'c Simulation,
-    ) -> ConditionInputs<'c> {
+    fn condition_inputs<'c>(&'c self, simulation: &'c Simulation) -> ConditionInputs<'c> {
         ConditionInputs {
             view: self.view,
             region: self.region.name(),
@@ -98,8 +147,13 @@ impl Explainer<'_> {
         self.view.account(principal.account()).is_none_or(|account| account.suspended)
     }
 
+    pub(crate) fn resolve_actor(&self, arn: &str) -> Result<Actor, ExplainError> {
+        self.resolve_principal(arn)?;
+        self.world().actor(arn).ok_or_else(|| ExplainError::NotFound(format!("There is no {arn}.")))
+    }
+
     /// Resolves an ARN to the principal that authentication would produce.
-    pub(crate) fn resolve_principal(&self, arn: &str) -> Result<Principal, ExplainError> {
+    fn resolve_principal(&self, arn: &str) -> Result<Principal, ExplainError> {
         if let Ok(session) = arn.parse() {
             return self.resolve_session(&session);
         }

@@ -2,10 +2,12 @@
 //! keys, policy statements whose meaning has changed, and disabled security checks.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use keystead_access::resource::key_arn;
 use keystead_admin_api::proto;
+use keystead_analysis::Analysis;
 use keystead_kms::published_keys;
-use keystead_policy::{Caller, Context};
 use keystead_region::clock;
 use keystead_state::{AccessKey, Account, Key, User};
 use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
@@ -21,9 +23,10 @@ impl Explainer<'_> {
         let now = UnixMillis(clock::now().0.max(self.view.clock().0));
         let mut report =
             proto::ReportResponse { index: self.view.applied_index(), ..Default::default() };
+        let analysis = self.analysis();
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
-            report.open_keys.extend(keys.flat_map(|key| self.public_statements(key)));
+            report.open_keys.extend(keys.flat_map(|key| self.public_statements(&analysis, key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
             report.tested_claims.extend(self.tested_claims(account.id));
             let found = self.access_keys(account, now);
@@ -76,29 +79,13 @@ impl Explainer<'_> {
             .collect()
     }
 
-    /// Returns the statements of a key policy that let an unknown account use the key. Only
-    /// conditions on the caller's identity or origin are evaluated; the others count as met.
-    fn public_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
-        let region = self.region.name().clone();
-        let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
-        let stranger = self.unused_account_id();
-        let contexts =
-            OUTSIDER_ADDRESSES.map(|address| outsider_context(stranger, address, key.account));
-        let statements =
-            key.policy.document.public_statements(&Caller::root(stranger), &arn, &contexts);
-        let open = statements.into_iter().map(|statement| proto::OpenKey {
-            key: arn.clone(),
+    fn public_statements(&self, analysis: &Analysis<'_>, key: &Arc<Key>) -> Vec<proto::OpenKey> {
+        let open = analysis.public_statements(key).into_iter().map(|statement| proto::OpenKey {
+            key: key_arn(self.region.name(), key).to_string(),
             statement: to_proto::statement_number(statement.index),
-            sid: statement.sid.map(str::to_owned),
+            sid: statement.sid,
         });
         open.collect()
-    }
-
-    /// Returns an account id that does not exist in this Region.
-    pub(crate) fn unused_account_id(&self) -> AccountId {
-        let mut numbers = (1..).filter_map(AccountId::from_number);
-        let free = numbers.find(|id| self.view.account(*id).is_none());
-        free.expect("there are more numbers than accounts")
     }
 
     fn access_keys(&self, account: &Account, now: UnixMillis) -> Vec<proto::AccessKey> {
@@ -136,21 +123,4 @@ fn access_key_to_proto(credential: &AccessKey, owner: String, now: UnixMillis) -
         active: credential.active,
         root: credential.user.is_none(),
     }
-}
-
-/// Source addresses of the simulated outsider. They are reserved for documentation, so a policy
-/// that allows them probably allows any address.
-const OUTSIDER_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
-
-/// Returns the condition keys of a request from `account` at `address` for a KMS key of `owner`.
-fn outsider_context(account: AccountId, address: &str, owner: AccountId) -> Context {
-    let mut context = Context::new();
-    context.add("aws:PrincipalArn", Principal::Root(account).to_string());
-    for key in ["aws:PrincipalAccount", "kms:CallerAccount", "aws:userid"] {
-        context.add(key, account.to_string());
-    }
-    context.add("aws:PrincipalIsAWSService", "false");
-    context.add("aws:ResourceAccount", owner.to_string());
-    context.add("aws:SourceIp", address);
-    context
 }

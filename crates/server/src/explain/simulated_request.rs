@@ -6,6 +6,7 @@ use keystead_access::conditions::Simulation;
 use keystead_access::resolve::{Resolver, Target};
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_admin_api::proto;
+use keystead_analysis::Given;
 use keystead_api::Error;
 use keystead_kms::actions::{self, Action};
 use keystead_policy::condition_key;
@@ -66,6 +67,12 @@ impl<'a> SimulatedRequest<'a> {
         given.iter().try_for_each(|(key, values)| validate_condition(key, values))?;
         let simulation = Simulation { time: clock::now(), overrides: given };
         Ok(Self { action, key: &asked.key, account, simulation, encryption_context })
+    }
+
+    /// Returns the condition keys that the question gives.
+    pub(super) fn given(&self) -> Given {
+        let conditions = self.simulation.overrides.clone();
+        Given { conditions, encryption_context: self.encryption_context.clone() }
     }
 
     /// Resolves the key, and adds the condition values that a real request would have.

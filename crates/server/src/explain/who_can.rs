@@ -1,22 +1,15 @@
-//! Lists the principals that may perform an action on a key. It checks the root users, users and
-//! roles of all accounts, and the services that the key policy or a grant names.
-
-use std::collections::BTreeSet;
+//! Lists the principals of all accounts that may perform an action on a key.
 
 use keystead_access::authorisation_query::Requester;
-use keystead_access::conditions::Simulation;
 use keystead_admin_api::proto;
-use keystead_policy::{Caller, NamedPrincipal};
-use keystead_state::{Key, View};
+use keystead_analysis::{Actor, Analysis};
+use keystead_review_api::{Escalation, PrincipalKind, Right};
 use keystead_types::{AccountId, KeyId};
 
-use super::roles::{self, all_roots_and_users};
 use super::simulated_request::SimulatedRequest;
 use super::{ExplainError, Explainer, obstacle_notes, to_proto};
 
-/// To list who may assume one role, every user and role needs a policy query. After this many
-/// queries, or `MAX_LISTED_NAMES` names, further roles are listed without who may assume them.
-const MAX_ASSUME_ROLE_QUERIES: usize = 2_000_000;
+/// After so many names, further roles are listed without who may assume them.
 const MAX_LISTED_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
@@ -33,64 +26,38 @@ impl Explainer<'_> {
         let resource = simulated.resolve_resource(self, account)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
-        let decide = |requester: &Requester<'_>| {
-            let decision = requester
+        let decide = |actor: &Actor| {
+            let inputs = self.condition_inputs(&simulated.simulation);
+            let decision = Requester::new(actor.principal()?, inputs)
                 .with_query(&resource, |question| to_proto::decision_proto(&question.decide()));
             decision.filter(|decision| decision.allowed)
         };
-        let mut able = Vec::new();
-        for principal in
-            all_roots_and_users(self.view).filter(|principal| !self.is_suspended(principal))
-        {
-            let requester =
-                Requester::new(&principal, self.condition_inputs(&simulated.simulation));
-            let kind = if principal.user_id().is_some() { "user" } else { "root" };
-            let name = principal.to_string();
-            able.extend(
-                decide(&requester).map(|decision| allowed_principal(&name, kind, decision)),
-            );
-        }
-        let candidates =
-            all_roots_and_users(self.view).count() + roles::all_roles(self.view).count();
-        let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
-        for role in roles::all_roles(self.view) {
-            let session = roles::simulated_session(role);
-            let requester = Requester::new(&session, self.condition_inputs(&simulated.simulation));
-            if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
-                let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
-                if questions < MAX_ASSUME_ROLE_QUERIES && names < MAX_LISTED_NAMES {
-                    one.taken_by = self.who_can_assume(role);
-                    questions += candidates;
-                    names += one.taken_by.len();
-                } else {
-                    left_out.push(one.principal.clone());
-                }
-                able.push(one);
-            }
-        }
-        for service in named_services(self.view, key) {
-            let simulation = service_simulation(service, &simulated.simulation);
-            let requester =
-                Requester::external(Caller::service(service), self.condition_inputs(&simulation));
-            able.extend(
-                decide(&requester).map(|decision| allowed_principal(service, "service", decision)),
-            );
-        }
-        let mut notes = obstacle_notes(simulated.action, key);
-        notes.extend(left_out.first().map(|first| {
-            format!(
-                "There are too many users and roles: for the last {} roles, from {first} on, this \
-                 list does not say who may assume them. Read their trust policies.",
-                left_out.len()
-            )
-        }));
-        Ok(proto::WhoCanResponse {
+        let mut answer = proto::WhoCanResponse {
             action: resource.action.to_owned(),
             key: resource.arn_for_policies(self.region.name()),
-            able,
-            notes,
+            notes: obstacle_notes(simulated.action, key),
+            considers_all_requests: true,
             index: self.view.applied_index(),
-        })
+            ..Default::default()
+        };
+        let (analysis, action, given) = (self.analysis(), Some(resource.action), simulated.given());
+        let mut rows = Rows { analysis: &analysis, names: 0, without_paths: Vec::new() };
+        for actor in analysis.actors_for(&[key]) {
+            let (decision, right) =
+                (decide(&actor), analysis.rights(&actor, key, action, &given).pop());
+            let escalations = analysis.escalations(&actor, key, action);
+            if decision.is_some() || right.is_some() || !escalations.is_empty() {
+                add(&mut answer, proto::Able { decision, ..rows.of(&actor) }, right, escalations);
+            }
+            if let Some((sessions, mut rights)) =
+                analysis.federated_rights(&actor, key, action, &given)
+            {
+                let row = proto::Able { taken_by: vec![actor.name], ..rows.of(&sessions) };
+                add(&mut answer, row, rights.pop(), Vec::new());
+            }
+        }
+        answer.notes.extend(rows.note());
+        Ok(answer)
     }
 
     /// Infers the account in which to look up `name`: the key's owner, or else the only account.
@@ -104,28 +71,66 @@ impl Explainer<'_> {
     }
 }
 
-fn allowed_principal(principal: &str, kind: &str, decision: proto::Decision) -> proto::Able {
-    let (principal, kind) = (principal.to_owned(), kind.to_owned());
-    proto::Able { principal, kind, decision: Some(decision), taken_by: Vec::new() }
+/// `row` has a decision if the request with only the given values is allowed.
+fn add(
+    answer: &mut proto::WhoCanResponse,
+    row: proto::Able,
+    right: Option<Right>,
+    ways: Vec<Escalation>,
+) {
+    if let Some(is_certain) = ways.first().map(|way| way.is_certain) {
+        let alike = ways.into_iter().filter(|way| way.is_certain == is_certain);
+        let (escalations, undecided) = (alike.map(|way| way.action).collect(), !is_certain);
+        answer.escalating.push(proto::Able {
+            escalations,
+            undecided,
+            decision: None,
+            ..row.clone()
+        });
+    }
+    if row.decision.is_some() {
+        answer.able.push(proto::Able { conditions: right.unwrap_or_default().conditions, ..row });
+    } else if let Some(Right { allowed_by, conditions, is_undecided: undecided, .. }) = right {
+        let reason = format!("allowed by {}", allowed_by.join(" and "));
+        let decision = Some(proto::Decision { reason, ..Default::default() });
+        answer.conditional.push(proto::Able { decision, conditions, undecided, ..row });
+    }
 }
 
-/// Returns the services that the key policy or a grant names. Skips identity providers: a provider
-/// has no identity policies, and without them it is never allowed.
-fn named_services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
-    let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.resolved);
-    let named = key.policy.document.principals().chain(grantees);
-    named
-        .filter_map(|named| match named {
-            NamedPrincipal::Service(name) => Some(name.as_str()),
-            _ => None,
-        })
-        .collect()
+/// Names actors, and who can become them.
+struct Rows<'a, 'w> {
+    analysis: &'a Analysis<'w>,
+    names: usize,
+    without_paths: Vec<String>,
 }
 
-/// Returns the simulated context of a service's request. Values in `given` override the defaults.
-fn service_simulation(name: &str, given: &Simulation) -> Simulation {
-    let facts = [("aws:PrincipalIsAWSService", "true"), ("aws:PrincipalServiceName", name)];
-    let facts = facts.map(|(key, value)| (key.to_owned(), vec![value.to_owned()]));
-    let given_too = given.overrides.iter().cloned();
-    Simulation { time: given.time, overrides: facts.into_iter().chain(given_too).collect() }
+impl Rows<'_, '_> {
+    fn of(&mut self, actor: &Actor) -> proto::Able {
+        let has_room = self.names < MAX_LISTED_NAMES || actor.kind != PrincipalKind::Role;
+        let paths = has_room.then(|| self.analysis.paths_to(actor).ok()).flatten();
+        self.without_paths.extend(paths.is_none().then(|| actor.name.clone()));
+        let paths = paths.unwrap_or_default();
+        self.names +=
+            paths.iter().map(|path| path.roles.len() + path.conditions.len()).sum::<usize>();
+        let indirect = paths.iter().filter(|path| !path.is_direct()).map(|path| proto::RolePath {
+            principal: path.principal.clone(),
+            through: path.through().to_vec(),
+            conditions: path.conditions.clone(),
+        });
+        proto::Able {
+            principal: actor.name.clone(),
+            kind: format!("{:?}", actor.kind).to_lowercase(),
+            paths: indirect.collect(),
+            taken_by: paths.into_iter().map(|path| path.principal).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn note(&self) -> Option<String> {
+        let (first, count) = (self.without_paths.first()?, self.without_paths.len());
+        Some(format!(
+            "There are too many users and roles: for the last {count} roles, from {first} on, this \
+             list does not say who may assume them. Read their trust policies."
+        ))
+    }
 }

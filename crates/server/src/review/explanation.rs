@@ -5,9 +5,7 @@ use keystead_admin_api::proto;
 use keystead_policy::PolicySource;
 use keystead_review_api::{ExplainAccess, Explanation, OtherStatement, action};
 
-use super::candidates::Candidate;
 use super::reviewer::{Reviewer, to_fault};
-use super::rights::permissions;
 
 const MAX_OTHERS: usize = 200;
 
@@ -16,10 +14,7 @@ pub(super) fn explain(
     input: &ExplainAccess,
 ) -> Result<Explanation, Fault> {
     let key = reviewer.require_key(action::EXPLAIN_ACCESS, &input.key_id)?;
-    let candidate =
-        Candidate::own(input.principal.clone(), reviewer.own_principal(&input.principal)?);
-    let mut allowed = permissions(reviewer, &candidate, &key).into_iter();
-    let permission = allowed.find(|(action, _)| action.eq_ignore_ascii_case(&input.action));
+    reviewer.own_actor(&input.principal)?;
     let context =
         input.context.iter().cloned().map(|(key, value)| proto::ConditionValue { key, value });
     let asked = proto::Supposition {
@@ -28,7 +23,10 @@ pub(super) fn explain(
         account: String::new(),
         context: context.collect(),
     };
-    let answer = reviewer.explainer().explain(&input.principal, &asked).map_err(to_fault)?;
+    let answer = reviewer
+        .explainer()
+        .explain_in(&reviewer.analysis(), &input.principal, &asked)
+        .map_err(to_fault)?;
     let decision = answer.decision.unwrap_or_default();
     let denial = decision.by.first().filter(|_| !decision.allowed);
     let others = answer.others.into_iter().take(MAX_OTHERS).map(|step| OtherStatement {
@@ -40,7 +38,7 @@ pub(super) fn explain(
         is_allowed: decision.allowed,
         denied_by_key_policy: denial.map(|source| source.kind == PolicySource::Key.to_string()),
         reason: decision.reason,
-        conditions: permission.map(|(_, permission)| permission.conditions).unwrap_or_default(),
+        conditions: answer.conditions,
         others: others.collect(),
         notes: answer.notes,
     })

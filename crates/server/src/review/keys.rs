@@ -113,24 +113,15 @@ fn describe_grant(view: &View, grant: &Grant) -> api::Grant {
 
 fn describe_constraints(constraints: &GrantConstraints) -> Option<String> {
     let GrantConstraints { context_equals, context_subset, source_arn } = constraints;
-    let [equals, subset] = [context_equals, context_subset]
-        .map(|pairs| pairs.as_ref().map(|pairs| Vec::from_iter(Pairs::iter(pairs))));
-    constraint_text(equals.as_deref(), subset.as_deref(), source_arn.as_deref())
-}
-
-/// Returns the constraints of a grant as a condition.
-pub(super) fn constraint_text(
-    equals: Option<&[(&str, &str)]>,
-    subset: Option<&[(&str, &str)]>,
-    source_arn: Option<&str>,
-) -> Option<String> {
-    let list = |pairs: &[(&str, &str)]| {
+    let list = |pairs: &Pairs| {
         Vec::from_iter(pairs.iter().map(|(name, value)| format!("{name}={value}"))).join(", ")
     };
     let parts = [
-        equals.map(|pairs| format!("the encryption context is {{{}}}", list(pairs))),
-        subset.map(|pairs| format!("the encryption context has {}", list(pairs))),
-        source_arn.map(|arn| format!("the source is {arn}")),
+        context_equals
+            .as_ref()
+            .map(|pairs| format!("the encryption context is {{{}}}", list(pairs))),
+        context_subset.as_ref().map(|pairs| format!("the encryption context has {}", list(pairs))),
+        source_arn.as_ref().map(|arn| format!("the source is {arn}")),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| format!("if {}", parts.join(" and ")))

@@ -1,15 +1,14 @@
 //! Serves the review API: what the console shows about keys and about who may use them.
 
 mod access;
-mod candidates;
 mod explanation;
 mod health;
 mod keys;
 mod mistakes;
 mod preview;
 mod principals;
+mod reachable_keys;
 mod reviewer;
-mod rights;
 mod search;
 
 use bytes::Bytes;
@@ -44,8 +43,13 @@ const MAX_RECORDED_BYTES: usize = 512;
 
 /// Operations that evaluate the policies of many principals or keys take turns.
 static LONG_WORK: Semaphore = Semaphore::const_new(1);
-const LONG_OPERATIONS: [&str; 3] =
-    [api::ListKeyAccess::NAME, api::PreviewKeyPolicy::NAME, api::ListReachableKeys::NAME];
+const LONG_OPERATIONS: [&str; 5] = [
+    api::ListKeyAccess::NAME,
+    api::ExplainAccess::NAME,
+    api::PreviewKeyChange::NAME,
+    api::PreviewKeyPolicy::NAME,
+    api::ListReachableKeys::NAME,
+];
 
 pub(crate) fn find_operation(name: &str) -> Option<&'static str> {
     api::OPERATIONS.iter().copied().find(|known| *known == name)
@@ -149,9 +153,10 @@ fn dispatch(reviewer: &mut Reviewer<'_>, name: &str, body: &[u8]) -> Result<Byte
         api::GetKeyDetails::NAME => run(reviewer, body, keys::details),
         api::ListKeyAccess::NAME => run(reviewer, body, access::list),
         api::ExplainAccess::NAME => run(reviewer, body, explanation::explain),
-        api::PreviewKeyPolicy::NAME => run(reviewer, body, preview::preview),
+        api::PreviewKeyPolicy::NAME => run(reviewer, body, preview::of_policy),
+        api::PreviewKeyChange::NAME => run(reviewer, body, preview::of_change),
         api::ListPrincipals::NAME => run(reviewer, body, principals::list),
-        api::ListReachableKeys::NAME => run(reviewer, body, access::reachable_keys),
+        api::ListReachableKeys::NAME => run(reviewer, body, reachable_keys::list),
         api::GetNodeHealth::NAME if reviewer.is_operator() => run(reviewer, body, health::health),
         _ => Err(Fault::new("AccessDeniedException", "Only operators can do this.")),
     }

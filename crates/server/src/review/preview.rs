@@ -1,19 +1,20 @@
-//! PreviewKeyPolicy: who would gain and who would lose which action.
+//! PreviewKeyPolicy and PreviewKeyChange: who would gain and who would lose which action.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use keystead_access::json_service::Fault;
-use keystead_review_api::{AccessChange, Preview, PreviewKeyPolicy, action};
+use keystead_analysis::KeyVersion;
+use keystead_region::region::RegionServer;
+use keystead_review_api::{Preview, PreviewKeyChange, PreviewKeyPolicy, action};
 use keystead_state::Key;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{self, outcome};
+use keystead_types::GrantId;
 
-use super::access::MAX_PRINCIPALS;
-use super::candidates::{self, Candidate};
 use super::mistakes::parse_key_policy;
 use super::reviewer::Reviewer;
-use super::rights::{Permissions, permissions};
 
-pub(super) fn preview(
+pub(super) fn of_policy(
     reviewer: &mut Reviewer<'_>,
     input: &PreviewKeyPolicy,
 ) -> Result<Preview, Fault> {
@@ -25,38 +26,83 @@ pub(super) fn preview(
     let locks_out =
         reviewer.may("kms:PutKeyPolicy", &old) && !reviewer.may("kms:PutKeyPolicy", &new);
     let unknown_actions = Vec::from_iter(keystead_iam::declared::unknown_actions(&input.policy));
-    let mut preview =
-        Preview { locks_out, unknown_actions, is_complete: true, ..Preview::default() };
-    for candidate in candidates::for_key(reviewer, &[&old, &new]) {
-        if reviewer.is_at_limit() || preview.changes.len() >= MAX_PRINCIPALS {
-            preview.is_complete = false;
-            break;
-        }
-        let [before, after] = [&old, &new].map(|key| permissions(reviewer, &candidate, key));
-        preview.changes.extend(reviewer.count(differences(&candidate, &before, &after)));
-    }
-    Ok(preview)
+    let may_allow_more_later =
+        input.marker.is_empty() && reviewer.analysis().may_allow_more_later(&old, &new);
+    let new = KeyVersion { view: reviewer.view, key: &new };
+    Ok(Preview {
+        locks_out,
+        unknown_actions,
+        may_allow_more_later,
+        ..compare(reviewer, &old, new, &input.marker)?
+    })
 }
 
-fn differences(
-    candidate: &Candidate,
-    before: &Permissions,
-    after: &Permissions,
-) -> Vec<AccessChange> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for action in BTreeSet::from_iter(before.keys().chain(after.keys())) {
-        let [old, new] = [before, after].map(|all| all.get(action).map(|one| &one.conditions));
-        if old != new {
-            groups.entry((old, new)).or_default().push((*action).to_owned());
+/// Applies the real command to a copy of the state.
+pub(super) fn of_change(
+    reviewer: &mut Reviewer<'_>,
+    input: &PreviewKeyChange,
+) -> Result<Preview, Fault> {
+    let old = reviewer.require_key(action::PREVIEW_KEY_POLICY, &input.key_id)?;
+    let command = reviewer.region.system_command(operation(input, &old)?)?;
+    let refused = |why: &str| invalid(format!("{} would fail: {why}.", input.operation));
+    let view = match RegionServer::preview(reviewer.view, &command) {
+        Some((_, outcome::Result::Rejected(no))) => return Err(refused(&no.reason().to_string())),
+        Some((view, _)) => view,
+        None => return Err(refused("the cluster does not support it")),
+    };
+    let key = view.key(&old.id).unwrap_or(&old);
+    compare(reviewer, &old, KeyVersion { view: &view, key }, &input.marker)
+}
+
+fn operation(input: &PreviewKeyChange, key: &Key) -> Result<Operation, Fault> {
+    let (name, account, key) = (input.name.clone(), key.account.number(), Some(key.id.into()));
+    Ok(match input.operation.as_str() {
+        "TagResource" => {
+            let tags = [(name, input.value.clone())].into();
+            Operation::TagKey(proto::TagKey { key, tags, ignores_tags: false })
         }
-    }
-    let changes = groups.into_iter().map(|((before, after), actions)| AccessChange {
-        principal: candidate.name.clone(),
-        kind: candidate.kind,
-        created: candidate.created,
-        actions,
-        before: before.cloned(),
-        after: after.cloned(),
-    });
-    changes.collect()
+        "UntagResource" => {
+            Operation::UntagKey(proto::UntagKey { key, tag_keys: vec![name], ignores_tags: false })
+        }
+        "CreateAlias" => Operation::CreateAlias(proto::CreateAlias { account, name, target: key }),
+        "DeleteAlias" => Operation::DeleteAlias(proto::DeleteAlias { account, name }),
+        "RevokeGrant" => {
+            let id: GrantId =
+                name.parse().map_err(|_| invalid("Name is no grant id.".to_owned()))?;
+            Operation::RemoveGrant(proto::RemoveGrant { key, grant_id: id.bytes().to_vec() })
+        }
+        _ => return Err(invalid("This operation has no preview.".to_owned())),
+    })
+}
+
+fn invalid(text: String) -> Fault {
+    Fault::new("ValidationException", text)
+}
+
+fn compare(
+    reviewer: &Reviewer<'_>,
+    old: &Arc<Key>,
+    new: KeyVersion<'_>,
+    marker: &str,
+) -> Result<Preview, Fault> {
+    let (analysis, versions) =
+        (reviewer.analysis(), [KeyVersion { view: reviewer.view, key: old }, new]);
+    let (changes, next_principal) =
+        reviewer.page(analysis.actors_for(&[old, new.key]), marker, |actor| {
+            let mut changes = analysis.changes(actor, versions);
+            let paths = if changes.is_empty() { Ok(Vec::new()) } else { analysis.paths_to(actor) };
+            for change in &mut changes {
+                change.assumed_by.extend(paths.iter().flatten().map(|path| path.principal.clone()));
+                change.lacks_paths = paths.is_err();
+            }
+            changes
+        })?;
+    let is_complete = next_principal.is_none();
+    Ok(Preview {
+        changes,
+        is_complete,
+        next_principal,
+        compares_all_requests: true,
+        ..Preview::default()
+    })
 }

@@ -8,9 +8,9 @@ use keystead_access::authorise::Authoriser;
 use keystead_access::json_service::Fault;
 use keystead_access::resolve::{Resolver, Target};
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
+use keystead_analysis::{Actor, Analysis, World, key_resource};
 use keystead_api::messages;
 use keystead_audit::Event;
-use keystead_kms::actions;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::{Key, View};
@@ -22,6 +22,9 @@ use crate::explain::{ExplainError, Explainer};
 /// After this time, or with an answer of this size, an operation returns what it has.
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 const SIZE_LIMIT: usize = 2 << 20;
+const MAX_ROWS: usize = 1000;
+/// The principal or key that is being examined at the time limit gets this much more time.
+const GRACE: Duration = Duration::from_secs(3);
 
 pub(super) struct Reviewer<'a> {
     pub region: &'a RegionServer,
@@ -59,6 +62,30 @@ impl<'a> Reviewer<'a> {
         Explainer { region: self.region, view: self.view }
     }
 
+    pub fn analysis(&self) -> Analysis<'a> {
+        let (only_account, deadline) = (Some(self.account), Some(self.deadline + GRACE));
+        Analysis::new(World { only_account, deadline, ..self.explainer().world() })
+    }
+
+    /// Returns the rows of the actors from `marker` on, and the first actor that did not fit.
+    pub fn page<T: Serialize>(
+        &self,
+        actors: impl Iterator<Item = Actor>,
+        marker: &str,
+        rows_of: impl Fn(&Actor) -> Vec<T>,
+    ) -> Result<(Vec<T>, Option<String>), Fault> {
+        let mut actors = actors.skip_while(|it| !marker.is_empty() && it.name != marker).peekable();
+        actors.peek().ok_or_else(messages::invalid_marker)?;
+        let mut rows = Vec::new();
+        for actor in actors.by_ref() {
+            rows.extend(self.count(rows_of(&actor)));
+            if self.is_at_limit() || rows.len() >= MAX_ROWS {
+                break;
+            }
+        }
+        Ok((rows, actors.next().map(|actor| actor.name)))
+    }
+
     pub fn is_operator(&self) -> bool {
         self.caller.is_none()
     }
@@ -84,7 +111,7 @@ impl<'a> Reviewer<'a> {
 
     /// Whether the caller has an action of KMS on a key. A refusal is no denial in the trail.
     pub fn may(&self, action: &'static str, key: &Arc<Key>) -> bool {
-        self.allows(&self.key_resource(action, key))
+        self.allows(&key_resource(self.region.name(), action, key))
     }
 
     /// Whether an identity policy gives the caller an action on an ARN, or on `*`.
@@ -117,20 +144,6 @@ impl<'a> Reviewer<'a> {
         resource.key().filter(|_| self.allows(&resource)).cloned()
     }
 
-    /// Returns the resource of a request for a key that has no optional parameters.
-    pub fn key_resource(&self, action: &'static str, key: &Arc<Key>) -> Resource<'static> {
-        let defaults = actions::find_action(action).map(|known| known.default_conditions.clone());
-        Resource {
-            action,
-            condition_values: defaults.unwrap_or_default(),
-            authorising_grant: None,
-            requested_name: RequestedName::Arn(key_arn(self.region.name(), key).into()),
-            owner: Some(key.account),
-            resolved_target: ResolvedTarget::Key(key.clone()),
-            days_without_key_usage: None,
-        }
-    }
-
     fn named_resource(&self, action: &'static str, arn: &str) -> Resource<'static> {
         let entity = IamEntity { arn: arn.to_owned(), condition_values: Vec::new() };
         Resource {
@@ -155,12 +168,12 @@ impl<'a> Reviewer<'a> {
     }
 
     /// Resolves the ARN of the account's root, or of one of its users, roles or sessions.
-    pub fn own_principal(&self, arn: &str) -> Result<Principal, Fault> {
+    pub fn own_actor(&self, arn: &str) -> Result<Actor, Fault> {
         if arn.split(':').nth(4) != Some(&self.account.to_string()) {
             let text = format!("The principal must be an ARN of account {}.", self.account);
             return Err(Fault::new("ValidationException", text));
         }
-        self.explainer().resolve_principal(arn).map_err(to_fault)
+        self.explainer().resolve_actor(arn).map_err(to_fault)
     }
 }
 

@@ -1,0 +1,168 @@
+//! Says which condition keys a request can choose, and from which values.
+
+use keystead_access::certificate_session;
+use keystead_access::role_session::{SET_SOURCE_IDENTITY_ACTION, TAG_SESSION_ACTION};
+use keystead_kms::actions::find_action;
+use keystead_policy::NamedPrincipal;
+use keystead_policy::symbolic::{Domain, RESOURCE, Values};
+use keystead_review_api::PrincipalKind;
+use keystead_types::Principal;
+
+use crate::actor::Callers;
+use crate::call::Target;
+use crate::key_actions::parameter_domain;
+use crate::requests::{IDENTITY_LACKS, Requests, SESSION_LACKS, Supposing};
+
+pub(crate) const PRINCIPAL_TAG: &str = "aws:principaltag/";
+pub(crate) const CERTIFICATE_TAG: &str = "aws:principaltag/x509san/uri";
+pub(crate) const WEB_IDENTITY_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
+pub(crate) const PRINCIPAL_TYPES: [&str; 4] = ["Account", "User", "AssumedRole", "FederatedUser"];
+/// A request has all of these if a service makes it for a principal, and otherwise none.
+pub(crate) const VIA_KEYS: [&str; 4] =
+    ["kms:viaservice", "aws:calledvia", "aws:calledviafirst", "aws:calledvialast"];
+
+const LONGEST_SESSION_SECONDS: u64 = 36 * 3600;
+
+/// Whether a condition key is for a claim of an identity provider, whose host comes first in it.
+pub(crate) fn is_claim(key: &str) -> bool {
+    key.split_once(':').is_some_and(|(start, _)| !["aws", "iam", "kms", "sts"].contains(&start))
+}
+
+impl Requests<'_> {
+    /// Takes a condition key in lower case. Returns `None` if all requests give it the same values.
+    pub fn domain(self, action: &str, key: &str) -> Option<Domain> {
+        let now = self.world.now.seconds();
+        let hides_policies =
+            matches!(self.supposing, Supposing::AnyHiddenPolicies | Supposing::AnyFuture);
+        let is_open = match (key, self.supposing) {
+            (IDENTITY_LACKS, _) => hides_policies && self.actor.is_hidden,
+            (SESSION_LACKS, _) => hides_policies && self.actor.is_session(),
+            (RESOURCE, _) => matches!(self.target, Target::Iam(_)),
+            _ if self.given.has(key) => false,
+            ("kms:resourcealiases", Supposing::AnyFuture) => {
+                return Some(Values::Text.any_number());
+            }
+            ("kms:requestalias", Supposing::AnyFuture) => true,
+            (_, Supposing::AnyFuture) if key.starts_with("aws:resourcetag/") => true,
+            ("aws:sourceip", _) => return Some(Values::Address.required()),
+            ("aws:securetransport", _) => return Some(Values::one_of([true, false]).required()),
+            ("aws:currenttime", _) => return Some(Values::TimesFrom(now).required()),
+            ("aws:epochtime", _) => return Some(Values::NumbersFrom(now).required()),
+            ("aws:useragent" | "aws:referer", _) => true,
+            _ => {
+                return self.target_domain(action, key).or_else(|| self.caller_domain(action, key));
+            }
+        };
+        is_open.then(|| Values::Text.optional())
+    }
+
+    fn target_domain(self, action: &str, name: &str) -> Option<Domain> {
+        match (self.target, name) {
+            (Target::Key(key), "kms:requestalias") => {
+                let aliases = || Values::one_of(self.world.view.aliases_of_key(key.id)).optional();
+                find_action(action)?.accepts_alias.then(aliases)
+            }
+            (Target::Key(key), _) => parameter_domain(key, action, name, self.world.now.seconds()),
+            (Target::Role(_), "sts:rolesessionname") => Some(Values::Text.required()),
+            (Target::Role(_), "sts:externalid" | "sts:sourceidentity") => {
+                Some(Values::Text.optional())
+            }
+            (_, "aws:tagkeys" | "sts:transitivetagkeys") => Some(Values::Text.any_number()),
+            (_, _) if name.starts_with("aws:requesttag/") => Some(Values::Text.optional()),
+            (Target::Iam(_), _)
+                if name.starts_with("iam:") || name.starts_with("aws:resourcetag/") =>
+            {
+                Some(Values::Text.optional())
+            }
+            _ => None,
+        }
+    }
+
+    fn caller_domain(self, action: &str, key: &str) -> Option<Domain> {
+        match &self.actor.callers {
+            Callers::External(caller)
+                if caller.name() == certificate_session::SERVICE_PRINCIPAL =>
+            {
+                (key == CERTIFICATE_TAG).then(|| Values::Text.required())
+            }
+            Callers::External(caller) => match key {
+                "aws:federatedprovider" => Some(Values::one_of([caller.name()]).required()),
+                _ => is_claim(key).then(|| Values::Text.any_number()),
+            },
+            Callers::One(Principal::Service { .. }) => {
+                matches!(key, "aws:sourcearn" | "aws:sourceaccount")
+                    .then(|| Values::Text.optional())
+            }
+            _ if key.starts_with(PRINCIPAL_TAG) => self.tag_domain(key),
+            _ => self.credentials_domain(action, key).or_else(|| self.name_domain(key)),
+        }
+    }
+
+    /// A root or a user has temporary credentials from GetSessionToken, and when a service calls.
+    fn credentials_domain(self, action: &str, key: &str) -> Option<Domain> {
+        let (is_session, text) = (self.actor.is_session(), || Values::Text.optional());
+        let is_for_services = || find_action(action).is_some_and(|it| it.is_allowed_via_service);
+        let may_begin_with = |action| self.actor.may_begin_with(action, self.world);
+        match key {
+            "aws:tokenissuetime" => {
+                let earliest = self.world.now.seconds().saturating_sub(LONGEST_SESSION_SECONDS);
+                Some(Domain { is_optional: !is_session, ..Values::TimesFrom(earliest).required() })
+            }
+            "aws:multifactorauthpresent" => {
+                (!is_session).then(|| Values::one_of([false]).optional())
+            }
+            "aws:viaawsservice" => {
+                is_for_services().then(|| Values::one_of([false, true]).required())
+            }
+            _ if VIA_KEYS.contains(&key) => is_for_services().then(text),
+            "aws:sourceidentity" => may_begin_with(SET_SOURCE_IDENTITY_ACTION).then(text),
+            "aws:federatedprovider" => may_begin_with(WEB_IDENTITY_ACTION).then(text),
+            _ if is_claim(key) && may_begin_with(WEB_IDENTITY_ACTION) => {
+                match key.rsplit(':').next()? {
+                    "sub" | "aud" => Some(text()),
+                    "amr" => Some(Values::Text.any_number()),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+
+    fn name_domain(self, key: &str) -> Option<Domain> {
+        let is_open = match (&self.actor.callers, key) {
+            (Callers::Members(..), "aws:principaltype") => {
+                return Some(Values::one_of(PRINCIPAL_TYPES).required());
+            }
+            (Callers::Members(..), "aws:username") => return Some(Values::Text.optional()),
+            (Callers::Members(..) | Callers::AnySession(_), "aws:userid")
+            | (
+                Callers::Members(..) | Callers::AnySession(Principal::Federated { .. }),
+                "aws:principalarn",
+            ) => true,
+            (_, "kms:calleraccount") if !matches!(self.target, Target::Key(_)) => false,
+            (_, "aws:principalaccount" | "kms:calleraccount") => {
+                self.actor.kind == PrincipalKind::Anyone
+            }
+            _ => false,
+        };
+        is_open.then(|| Values::Text.required())
+    }
+
+    /// A session tag replaces a tag of the role, but cannot remove it.
+    fn tag_domain(self, key: &str) -> Option<Domain> {
+        let Self { actor, world, .. } = self;
+        let Some(role) = actor.visible_role(world) else {
+            let is_open = actor.is_hidden
+                || (actor.is_session() && actor.has_statement_for(TAG_SESSION_ACTION, world));
+            return is_open.then(|| Values::Text.optional());
+        };
+        let certificates =
+            NamedPrincipal::Service(certificate_session::SERVICE_PRINCIPAL.to_owned());
+        let is_open = actor.may_begin_with(TAG_SESSION_ACTION, world)
+            || (key == CERTIFICATE_TAG
+                && role.trust_policy.document.principals().any(|named| *named == certificates));
+        let is_optional =
+            role.tags.keys().all(|it| it.to_lowercase() != key[PRINCIPAL_TAG.len()..]);
+        is_open.then(|| Domain { is_optional, ..Values::Text.required() })
+    }
+}

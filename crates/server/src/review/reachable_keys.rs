@@ -1,0 +1,46 @@
+//! ListReachableKeys: the keys of one principal.
+
+use keystead_access::json_service::Fault;
+use keystead_analysis::Given;
+use keystead_review_api::{ListReachableKeys, ReachableKey, ReachableKeys, action};
+
+use super::keys::summarise;
+use super::reviewer::{Reviewer, parse_marker};
+
+const PAGE_KEYS: usize = 50;
+
+pub(super) fn list(
+    reviewer: &mut Reviewer<'_>,
+    input: &ListReachableKeys,
+) -> Result<ReachableKeys, Fault> {
+    reviewer.require(action::LIST_REACHABLE_KEYS, "*")?;
+    reviewer.require("kms:ListKeys", "*")?;
+    let (analysis, actor) = (reviewer.analysis(), reviewer.own_actor(&input.principal)?);
+    let roles = analysis.roles_reached_by(&actor);
+    let mut page = ReachableKeys { lacks_roles: roles.is_err(), ..ReachableKeys::default() };
+    let roles = roles.unwrap_or_default();
+    let mut keys = reviewer.view.keys_of(reviewer.account, parse_marker(&input.marker)?).peekable();
+    while let Some(key) = keys.next() {
+        if reviewer.may("kms:GetKeyPolicy", key) {
+            let rights = analysis.rights(&actor, key, None, Given::NOTHING);
+            let escalations = analysis.escalations(&actor, key, None);
+            let as_others = analysis.access_as_others(&actor, &roles, key, None, Given::NOTHING);
+            if !rights.is_empty() || !escalations.is_empty() || !as_others.is_empty() {
+                let key = summarise(reviewer, key);
+                page.keys.push(reviewer.count(ReachableKey {
+                    key,
+                    rights,
+                    escalations,
+                    as_others,
+                }));
+            }
+        } else {
+            page.hidden_count += 1;
+        }
+        if page.keys.len() == PAGE_KEYS || reviewer.is_at_limit() {
+            page.next_marker = keys.peek().map(|_| key.id.to_string());
+            break;
+        }
+    }
+    Ok(page)
+}
