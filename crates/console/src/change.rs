@@ -131,7 +131,14 @@ impl Change {
                 let alias = alias_name(value);
                 change(
                     format!("Add {alias} to {name}"),
-                    "Applications can then name the key by this alias. Policies that ask for aliases may then apply to it.",
+                    match alias.starts_with("alias/well-known/jwks/") {
+                        true => {
+                            "This alias publishes a signing key in the account's JWKS. All who trust that JWKS then accept tokens that this key signs."
+                        }
+                        false => {
+                            "Applications can then name the key by this alias. Policies that ask for aliases may then apply to it."
+                        }
+                    },
                     "CreateAlias",
                     json!({ "AliasName": alias, "TargetKeyId": arn }),
                     &["aws", "kms", "create-alias", "--alias-name", &alias, "--target-key-id", arn],
@@ -207,7 +214,7 @@ pub(crate) fn read_new_key(form: &Form) -> Result<NewKey, Problem> {
         description: form.get("description").to_owned(),
         alias: form.given("alias"),
         tags: form.pairs("tags").map_err(Problem::invalid)?,
-        policy: form.given("key_policy"),
+        policy: form.given("key_policy").map(|text| text.trim_start_matches('\u{feff}').to_owned()),
         users: form.get("users").split_whitespace().map(str::to_owned).collect(),
         origin: form.given("origin"),
         is_multi_region: form.get("regions") == "multi",
