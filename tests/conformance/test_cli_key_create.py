@@ -5,7 +5,7 @@ import json
 import pytest
 from commands import Shell
 from people import new_user
-from policies import ROOT, deny, policy, statement
+from policies import ROOT, allow, deny, policy, statement
 
 
 @pytest.fixture
@@ -81,3 +81,9 @@ def test_bad_input_creates_nothing(shell, kms, options, document, cause):
     done = shell.run("key", "create", *options.split(), stdin=text.encode())
     assert done.returncode != 0 and cause in done.stderr.decode()
     assert keys() == before
+
+
+def test_no_key_is_created_if_its_alias_would_be_denied(shell, node):
+    key, secret = new_user(node, allow("kms:CreateKey")).access_key
+    credentials = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+    assert "nothing was created" in shell.error("key", "create", "--alias=denied", **credentials)

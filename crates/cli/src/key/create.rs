@@ -1,6 +1,5 @@
 //! `keystead key create`.
 
-use std::io::stdin;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -9,7 +8,7 @@ use keystead_aws_client::{Client, json_string_field};
 use keystead_console::{AccountAccess, Backend, NewKey};
 use serde_json::json;
 
-use crate::input_file::named;
+use super::policy;
 use crate::output;
 
 #[derive(Args)]
@@ -65,7 +64,7 @@ pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments)
         bail!("{alias} already exists, for key {id}; nothing was created");
     }
     // A policy may forbid the alias, and CreateKey does not say which principal is unknown.
-    if input.get("Policy").is_some() {
+    if input.get("Policy").is_some() || alias.is_some() {
         let backend =
             Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
         key.rehearse(&backend, &input).await.context("nothing was created")?;
@@ -87,9 +86,7 @@ fn parse_tag(text: &str) -> Result<(String, String)> {
 }
 
 fn read_policy(file: &Path) -> Result<String> {
-    let policy = named(Some(file))
-        .map_or_else(|| keystead_text_file::read_from(stdin()), keystead_text_file::read);
-    let policy = policy.with_context(|| format!("read {}", file.display()))?;
+    let policy = policy::read(file)?;
     ensure!(!policy.trim().is_empty(), "the policy in {} is empty", file.display());
     Ok(policy)
 }
