@@ -7,6 +7,7 @@ import argparse
 import base64
 import http.cookiejar
 import itertools
+import re
 import statistics
 import subprocess
 import sys
@@ -24,25 +25,36 @@ PAGES = {"keys": 50, "keys?q=key-000042": 1}
 
 
 @contextmanager
+def node_with(program: str, option: str, toml: str) -> Iterator[tuple[str, Callable[[str], str]]]:
+    """Runs a development node with a file. Gives its endpoint, and a function that gets a page."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder, "file.toml")
+        file.write_text(toml)
+        command = [program, "dev", "--ephemeral", "--listen", "127.0.0.1:0", option, str(file)]
+        quiet = subprocess.DEVNULL
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=quiet, text=True) as node:
+            try:
+                lines = itertools.takewhile(lambda line: line != "# Ready.\n", node.stdout or [])
+                printed = "".join(lines)
+                [link] = re.findall(r"Console: .*(http\S+)", printed)
+                endpoint = re.findall(r"AWS_ENDPOINT_URL.*?(http://[\d.:]+)", printed)[0]
+                cookies = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
+                opener = urllib.request.build_opener(cookies, urllib.request.ProxyHandler({}))
+                opener.open(link).close()
+                base = link.partition("login")[0]
+                yield endpoint, lambda page: opener.open(base + page).read().decode()
+            finally:
+                node.terminate()
+
+
+@contextmanager
 def console(program: str, keys: int) -> Iterator[Callable[[str], str]]:
     """Runs a development node with so many keys, and gives a function that gets a page."""
     material = base64.b64encode(bytes(32)).decode()
     entry = f'[[key]]\nid = "{{}}"\nmaterial = "{material}"\naliases = ["alias/key-{{:06}}"]\n'
-    with tempfile.TemporaryDirectory() as folder:
-        seed = Path(folder, "seed.toml")
-        seed.write_text("".join(entry.format(uuid.uuid4(), number) for number in range(keys)))
-        command = [program, "dev", "--ephemeral", "--listen", "127.0.0.1:0", "--seed", str(seed)]
-        quiet = subprocess.DEVNULL
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=quiet, text=True) as node:
-            try:
-                printed = itertools.takewhile(lambda line: line != "# Ready.\n", node.stdout or [])
-                [link] = [line.split()[-1] for line in printed if "Console:" in line]
-                cookies = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
-                opener = urllib.request.build_opener(cookies, urllib.request.ProxyHandler({}))
-                opener.open(link).close()
-                yield lambda page: opener.open(link.partition("login")[0] + page).read().decode()
-            finally:
-                node.terminate()
+    seed = "".join(entry.format(uuid.uuid4(), number) for number in range(keys))
+    with node_with(program, "--seed", seed) as (_, get):
+        yield get
 
 
 def milliseconds(get: Callable[[str], str], page: str) -> float:
