@@ -3,7 +3,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | version `0x4B` |
-//! | 1 | 1 | suite `0x01` |
+//! | 1 | 1 | suite: `0x01` if n is 1 to 4,096, and `0x03` otherwise |
 //! | 2 | 1 | flags: bit 0 multi-Region, the rest 0 |
 //! | 3 | 1 | 0 |
 //! | 4 | 16 | key id |
@@ -11,7 +11,7 @@
 //! | 36 | 24 | salt |
 //! | 60 | 32 | commitment |
 //! | 92 | 12 | IV |
-//! | 104 | n | ciphertext, 1 to 4,096 bytes |
+//! | 104 | n | ciphertext |
 //! | 104+n | 16 | tag |
 
 use keystead_types::{KeyId, MaterialId};
@@ -29,6 +29,8 @@ const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
 /// The suite byte of ciphertexts from [`double_encryption`](crate::double_encryption).
 pub(crate) const DOUBLE_ENCRYPTION_SUITE: u8 = 0x02;
+/// Like [`SUITE`], for the lengths that only the transit API encrypts.
+const OTHER_LENGTH_SUITE: u8 = 0x03;
 const MULTI_REGION_FLAG: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(CIPHERTEXT_OVERHEAD == HEADER_LEN + committing_aead::OVERHEAD);
@@ -62,15 +64,18 @@ impl<'a> ParsedBlob<'a> {
     /// [`DecryptError`] if `bytes` is not a ciphertext of version 1.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, DecryptError> {
         let (flags, ids, (least, most)) = match bytes {
-            [VERSION, SUITE, flags @ (0 | MULTI_REGION_FLAG), 0, ids @ ..] => (flags, ids, (0, 0)),
+            [VERSION, SUITE | OTHER_LENGTH_SUITE, flags @ (0 | MULTI_REGION_FLAG), 0, ids @ ..] => {
+                (flags, ids, (0, 0))
+            }
             [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => {
                 (flags, ids, OUTER_LAYER_OVERHEAD)
             }
             _ => return Err(DecryptError),
         };
-        if !(CIPHERTEXT_OVERHEAD + least + 1..=CIPHERTEXT_OVERHEAD + most + MAX_PLAINTEXT_LEN)
-            .contains(&bytes.len())
-        {
+        let has_kms_length = (CIPHERTEXT_OVERHEAD + least + 1
+            ..=CIPHERTEXT_OVERHEAD + most + MAX_PLAINTEXT_LEN)
+            .contains(&bytes.len());
+        if has_kms_length == (bytes[1] == OTHER_LENGTH_SUITE) || bytes.len() < CIPHERTEXT_OVERHEAD {
             return Err(DecryptError);
         }
         let (key_id, rest) = ids.split_first_chunk::<ID_LEN>().ok_or(DecryptError)?;
@@ -97,11 +102,28 @@ pub fn encrypt(
     context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Vec<u8>, EncryptError> {
-    if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
+    if !has_kms_length(plaintext) {
         return Err(EncryptError::InvalidLength);
     }
+    encrypt_any_length(material, key_id, material_id, context, plaintext)
+}
+
+/// Whether AWS's API can encrypt a plaintext.
+pub fn has_kms_length(plaintext: &[u8]) -> bool {
+    (1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len())
+}
+
+/// Like [`encrypt`], but the plaintext may be empty or long.
+pub fn encrypt_any_length(
+    material: &KeyMaterial,
+    key_id: &KeyId,
+    material_id: &MaterialId,
+    context: &CanonicalContext,
+    plaintext: &[u8],
+) -> Result<Vec<u8>, EncryptError> {
+    let suite = if has_kms_length(plaintext) { SUITE } else { OTHER_LENGTH_SUITE };
     let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
-    let header = header(SUITE, key_id, material_id);
+    let header = header(suite, key_id, material_id);
     Ok(committing_aead::encrypt(key.expose(), KDF_LABEL, &header, context.bytes(), plaintext)?)
 }
 

@@ -22,6 +22,8 @@ pub enum Input<M> {
     Message(M),
     /// Decoded only after the caller is authenticated and within its quota.
     Encoded(Wire, Bytes),
+    /// The selected member may be empty, or longer than AWS allows. The protocol must limit it.
+    WithAnyLength(M, fn(&mut M) -> &mut Option<Bytes>),
 }
 
 impl<M> From<M> for Input<M> {
@@ -42,6 +44,12 @@ impl<M: Message> Input<M> {
             Self::Message(mut message) => {
                 take(&mut message);
                 keystead_api::validate(message)?
+            }
+            Self::WithAnyLength(mut message, select) => {
+                let data = select(&mut message).replace(Bytes::from_static(b"-"));
+                let mut message = keystead_api::validate(message)?;
+                *select(&mut message) = data;
+                message
             }
             Self::Encoded(wire, body) => keystead_api::decode_adjusted(wire, &body, &mut take)?,
         };

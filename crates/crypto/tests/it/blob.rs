@@ -66,6 +66,20 @@ fn lengths_outside_the_limits_are_rejected() {
 }
 
 #[test]
+fn each_length_has_exactly_one_suite() {
+    let (key_id, id) = (KeyId::new(KEY_ID_BYTES, false), MaterialId::new([2; 32]));
+    for (len, suite) in [(0, 3), (1, 1), (MAX_PLAINTEXT_LEN, 1), (MAX_PLAINTEXT_LEN + 1, 3)] {
+        let (plaintext, context) = (vec![0x5a; len], context(&[("a", "b")]));
+        let mut bytes =
+            blob::encrypt_any_length(&material(1), &key_id, &id, &context, &plaintext).unwrap();
+        assert_eq!((bytes[1], decrypt(1, &context, &bytes)), (suite, Ok(plaintext)));
+        assert!(ParsedBlob::parse(&bytes[..CIPHERTEXT_OVERHEAD - 1]).is_err());
+        bytes[1] ^= 2;
+        assert!(ParsedBlob::parse(&bytes).is_err());
+    }
+}
+
+#[test]
 fn tampered_ciphertexts_are_rejected() {
     let context = context(&[("purpose", "test"), ("", "")]);
     let original = encrypt(1, KeyId::new(KEY_ID_BYTES, true), &context, b"the plaintext");

@@ -100,7 +100,10 @@ impl EncryptionScheme {
         let Some(encryption) = spec::lookup(key.spec).encryption(self.algorithm) else {
             return Err(messages::algorithm_incompatible(self.algorithm, key.spec));
         };
-        if plaintext.len() <= encryption.max_plaintext_len {
+        // For a symmetric key, the protocol has checked the length.
+        if self.algorithm == EncryptionAlgorithm::SymmetricDefault
+            || plaintext.len() <= encryption.max_plaintext_len
+        {
             return Ok(());
         }
         Err(messages::plaintext_too_long(self.algorithm, key.spec, encryption.max_plaintext_len))

@@ -26,12 +26,16 @@ pub(super) async fn encrypt(
 ) -> Result<Ciphertext, Error> {
     let (record, material) = call.region.material_for_encryption(&call.view, key)?;
     if key.backing_key.is_some() {
+        if !blob::has_kms_length(plaintext) {
+            let text = "A key in a custom key store encrypts 1 to 4,096 bytes.";
+            return Err(Error::new(ErrorCode::ValidationException, text));
+        }
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
             custom_store_key::encrypt(call, key, (&record.id, &material), context, plaintext);
         return Ok(Ciphertext { blob: Box::pin(encrypting).await?.into(), material_id: None });
     }
-    let blob = blob::encrypt(&material, &key.id, &record.id, context, plaintext)
+    let blob = blob::encrypt_any_length(&material, &key.id, &record.id, context, plaintext)
         .map_err(|_| messages::internal())?;
     Ok(Ciphertext { blob: blob.into(), material_id: Some(record.id) })
 }
