@@ -16,7 +16,7 @@ use keystead_region::throttle::Connection;
 use keystead_sigv4::Rejection;
 use keystead_state::{PRESIGNED_RETRY_VERSION, View};
 use keystead_telemetry::RequestTrace;
-use keystead_types::{Principal, Region, RequestId, UnixMillis};
+use keystead_types::{AliasName, Principal, Region, RequestId, UnixMillis};
 
 use crate::batch_caller::BatchCaller;
 use crate::credentials::Credentials;
@@ -48,6 +48,10 @@ pub struct RequestContext {
     pub trace: RequestTrace,
     /// Set for the items of a batch.
     pub batch_caller: Option<Arc<BatchCaller>>,
+    /// For the audit record, unless the request has AWS's operations.
+    pub protocol: Option<&'static str>,
+    /// The alias that CreateKey gives the key, in the same change.
+    pub new_alias: Option<AliasName>,
 }
 
 /// What policy conditions can test about the client. Behind a proxy, this is the original client.
@@ -96,6 +100,8 @@ impl RequestContext {
             connection,
             trace,
             batch_caller: None,
+            protocol: None,
+            new_alias: None,
         })
     }
 
@@ -118,6 +124,8 @@ impl RequestContext {
             connection: self.connection.clone(),
             trace,
             batch_caller: self.batch_caller.clone(),
+            protocol: self.protocol,
+            new_alias: None,
         })
     }
 
@@ -159,7 +167,7 @@ impl RequestContext {
             agent = agent[..agent.floor_char_boundary(MAX_USER_AGENT_BYTES)].into();
         }
         let address = SourceAddress::Ip(self.client.address);
-        Box::new(Event {
+        let mut event = Box::new(Event {
             aws_region: Some(AsText(region.clone())),
             user_agent: Some(AsText(agent)),
             request_parameters: Some(Parameters::new()),
@@ -170,7 +178,11 @@ impl RequestContext {
             tls_details: self.client.tls.clone(),
             fips_watch: fips::IS_BUILD.then(Watch::default),
             ..Event::new(source, operation, self.event_id, self.arrived_at, address)
-        })
+        });
+        if self.protocol.is_some() {
+            event.additional_data_mut().keystead_protocol = self.protocol;
+        }
+        event
     }
 
     /// Returns the time for expiry checks: the later of `arrived_at` and the replicated clock.

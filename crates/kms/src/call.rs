@@ -113,7 +113,7 @@ impl Call<'_> {
             && !self.resources.iter().any(|resource| authoriser.uses_condition_keys(resource))
     }
 
-    fn condition_inputs(&self) -> ConditionInputs<'_> {
+    pub(crate) fn condition_inputs(&self) -> ConditionInputs<'_> {
         ConditionInputs {
             view: &self.view,
             region: self.region.name(),

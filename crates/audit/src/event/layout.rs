@@ -43,6 +43,7 @@ json_object!(AdditionalData {
     "keysteadChange": keystead_change if keystead_change.is_some(),
     "keysteadNode": keystead_node if keystead_node.is_some(),
     "keysteadSourceAccessKey": keystead_source_access_key if keystead_source_access_key.is_some(),
+    "keysteadProtocol": keystead_protocol if keystead_protocol.is_some(),
     "keysteadGrants": keystead_grants if !keystead_grants.is_empty(),
     "keysteadRetry": keystead_retry if *keystead_retry,
     "keysteadStarted": keystead_started if *keystead_started,

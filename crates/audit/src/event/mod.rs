@@ -153,6 +153,9 @@ pub struct AdditionalData {
     /// The access key that began the caller's chain of sessions, if it is of the same account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_source_access_key: Option<AsText<AccessKeyId>>,
+    /// The protocol of a request that an adapter has translated, such as `transit`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_protocol: Option<&'static str>,
     /// The grants without which the request would have been denied.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keystead_grants: Vec<String>,

@@ -12,7 +12,7 @@ use super::key_material::parse_enum;
 use super::key_overrides::{self, KeyOverrides};
 use super::{
     Call, Event, Failure, Operation, Outcome, Parameters, Plan, SelectText, Service, Target,
-    custom_store_key, metadata, put_key_policy, tags,
+    custom_store_key, first_alias, metadata, put_key_policy, tags,
 };
 use crate::propose;
 
@@ -122,7 +122,7 @@ impl Operation for CreateKey {
             false => Vec::new(),
         };
         let stored = Box::pin(custom_store_key::prepare_backing_key(call, input, id)).await?;
-        let command = proto::CreateKey {
+        let mut command = proto::CreateKey {
             key: Some(id.into()),
             account: call.account().number(),
             spec: spec.code().into(),
@@ -136,7 +136,9 @@ impl Operation for CreateKey {
             tags,
             family,
             stored: stored.clone(),
+            alias: String::new(),
         };
+        first_alias::add(call, id, &mut command)?;
         let expected = preview_key(&call.view, &command);
         let command = propose::command(call, command.into())?;
         call.describe_change(|event| {
@@ -154,6 +156,9 @@ impl Operation for CreateKey {
             Outcome::KeyCreated(created) => created,
             Outcome::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
                 return Err(key_overrides::already_exists_error(id).into());
+            }
+            Outcome::Rejected(no) if no.reason() == proto::Reason::AliasExists => {
+                return Err(first_alias::taken().into());
             }
             Outcome::Rejected(no) => {
                 return Err(propose::rejection_error(call, no.reason()).into());

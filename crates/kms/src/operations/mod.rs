@@ -60,6 +60,7 @@ pub mod verify_mac;
 // These modules have the code that several operations share.
 mod cipher;
 mod custom_store_key;
+mod first_alias;
 mod grants;
 mod key_material;
 mod key_overrides;

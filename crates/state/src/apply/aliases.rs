@@ -28,6 +28,22 @@ pub(super) fn create(
     Ok(done())
 }
 
+/// Returns the alias that a new key gets, if any.
+pub(super) fn of_new_key(
+    next: &Transition<'_>,
+    op: &proto::CreateKey,
+) -> Result<Option<Alias>, Refusal> {
+    if op.alias.is_empty() {
+        return Ok(None);
+    }
+    let (account, name) = parse_account_and_name(op.account, &op.alias)?;
+    if next.view.alias(account, &name).is_some() {
+        return Err(Reason::AliasExists.into());
+    }
+    let (target, created) = (parse_key_id(op.key.as_ref())?, next.view.clock);
+    Ok(Some(Alias { account, name, target, created, updated: created }))
+}
+
 pub(super) fn update(
     next: &mut Transition<'_>,
     at: u64,

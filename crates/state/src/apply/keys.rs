@@ -8,7 +8,8 @@ use keystead_types::{
 };
 
 use super::{
-    OpResult, Refusal, customer_key_unless_stale, done, key_stores, parse_key_id, policies, regions,
+    OpResult, Refusal, aliases, customer_key_unless_stale, done, key_stores, parse_key_id,
+    policies, regions,
 };
 use crate::apply::refuse_pending_deletion;
 use crate::model::{Key, MultiRegion, Policy, RelatedKeysSecret};
@@ -53,11 +54,15 @@ pub(super) fn create(
         let arn = KeyArn { region: region.clone(), account, id };
         policies::refuse_lockout(next.view, command, check, &arn, policy)?;
     }
+    let alias = aliases::of_new_key(next, op)?;
     let key = new_key(op, region, next.view.clock, || match given {
         Some(policy) => next.intern_policy(policy),
         None => next.intern_policy_text(&op.policy),
     })?;
     next.put_key(key);
+    if let Some(alias) = alias {
+        next.put_alias(alias);
+    }
     Ok(OutcomeResult::KeyCreated(proto::KeyCreated { key: op.key.clone() }))
 }
 

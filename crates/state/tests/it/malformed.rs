@@ -94,24 +94,28 @@ fn any_create_key() -> impl Strategy<Value = Operation> {
         any_text(),
         tags,
         family,
+        prop_oneof![Just(String::new()), any_text(), "alias/(aws/)?[ab]"],
     )
-        .prop_map(|(key, account, (spec, usage, origin), material, text, tags, family)| {
-            Operation::CreateKey(proto::CreateKey {
-                key,
-                account,
-                spec,
-                usage,
-                origin,
-                description: text.clone(),
-                material,
-                policy: text,
-                policy_given: false,
-                lockout_check: None,
-                tags,
-                family,
-                stored: None,
-            })
-        })
+        .prop_map(
+            |(key, account, (spec, usage, origin), material, text, tags, family, alias)| {
+                Operation::CreateKey(proto::CreateKey {
+                    key,
+                    account,
+                    spec,
+                    usage,
+                    origin,
+                    description: text.clone(),
+                    material,
+                    policy: text,
+                    policy_given: false,
+                    lockout_check: None,
+                    tags,
+                    family,
+                    stored: None,
+                    alias,
+                })
+            },
+        )
 }
 
 fn any_create_managed_key() -> impl Strategy<Value = Operation> {

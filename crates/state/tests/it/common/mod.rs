@@ -137,6 +137,7 @@ pub fn symmetric_key(number: u8) -> proto::CreateKey {
         tags: BTreeMap::new(),
         family: Vec::new(),
         stored: None,
+        alias: String::new(),
     }
 }
 

@@ -1,0 +1,46 @@
+//! The alias that a key gets in the change that creates it.
+
+use keystead_access::authorise::Authoriser;
+use keystead_access::resolve::Resolver;
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_region::region::RegionServer;
+use keystead_state::proto;
+use keystead_types::KeyId;
+
+use super::{Call, Outcome, Target, TargetName};
+use crate::propose;
+
+const ACTION: &str = "kms:CreateAlias";
+
+/// Adds the request's alias to the command, if the caller could call CreateAlias on the new key.
+pub(super) fn add(call: &Call<'_>, id: KeyId, command: &mut proto::CreateKey) -> Result<(), Error> {
+    let Some(name) = &call.request.new_alias else { return Ok(()) };
+    let unnamed = propose::command(call, command.clone().into())?;
+    let view = match RegionServer::preview(&call.view, &unnamed) {
+        Some((view, Outcome::KeyCreated(_))) => view,
+        Some((_, Outcome::Rejected(no))) => {
+            return Err(propose::rejection_error(call, no.reason()));
+        }
+        _ => return Err(messages::internal()),
+    };
+    let (region, account, now, id) = (call.region, call.account(), call.now(), id.to_string());
+    let resolver = Resolver { view: &view, region, account, via_service: false, now };
+    let mut resources = [
+        resolver.resolve(Target::new(TargetName::NewAlias(name.as_str()), ACTION))?,
+        resolver.resolve(Target::key_id_or_arn(&id, ACTION))?,
+    ];
+    let mut event = call.record.as_ref().ok_or_else(messages::internal)?.event();
+    Authoriser::new(&call.caller.principal, call.condition_inputs())
+        .check(&mut resources, &mut event)?;
+    let parameters = event.request_parameters.take().unwrap_or_default();
+    event.set_parameters(parameters.text_if_any("aliasName", name.as_str()));
+    if call.view.alias(account, name).is_some() {
+        return Err(taken());
+    }
+    command.alias = name.to_string();
+    Ok(())
+}
+
+pub(super) fn taken() -> Error {
+    Error::new(ErrorCode::AlreadyExistsException, "Another key has the alias.")
+}
