@@ -59,7 +59,9 @@ pub fn set_claimed_key(
             Ok(signer) => (signer.access_key_id.parse().ok(), signer.session_token.and_then(open)),
             Err(_) => (None, None),
         },
-        Credentials::AccessKey { id, .. } => (id.parse().ok(), None),
+        Credentials::AccessKey { id, .. } | Credentials::LastingToken { id, .. } => {
+            (id.parse().ok(), None)
+        }
         Credentials::SessionToken { token, .. } => (None, open(token)),
         _ => (None, None),
     };

@@ -22,7 +22,7 @@ use crate::context::RequestContext;
 use crate::credentials::{AuthenticationError, Credentials, LENIENT_HINT, ROLE_ARN_METADATA};
 use crate::sessions::{self, Session};
 use crate::web_identity::WebIdentityContext;
-use crate::{certificate_session, token_proof};
+use crate::{certificate_session, lasting_token, token_proof};
 
 /// Clients may sign a request to a global service (IAM, STS) for these Regions too. `us-east-1` is
 /// the home of those services. `aws-global` is `Region.AWS_GLOBAL` in the AWS SDK for Java.
@@ -83,7 +83,9 @@ fn identify_caller(
     if let Some(account) = development.lenient_account {
         let unverified = match (&request.credentials, &claimed) {
             (_, Some(claimed)) => Some((claimed.access_key_id, claimed.session_token)),
-            (Credentials::AccessKey { id, .. }, _) => Some((id.as_str(), None)),
+            (Credentials::AccessKey { id, .. } | Credentials::LastingToken { id, .. }, _) => {
+                Some((id.as_str(), None))
+            }
             (Credentials::SessionToken { token, .. }, _) => Some(("", Some(token.as_str()))),
             (Credentials::Signature(_) | Credentials::Invalid(_), _) => Some(("", None)),
             (Credentials::OidcToken { .. } | Credentials::Certificate(_), _) => None,
@@ -142,7 +144,12 @@ fn verify_credentials(
             let signer = SignerLookup { region, view, time: request.arrived_at };
             verify_signature(&signed.as_request(), &signer, service, other_regions)
         }
-        Credentials::AccessKey { id, secret } => verify_access_key(region, view, id, secret),
+        Credentials::AccessKey { id, secret } => {
+            verify_access_key(region, view, id, |known| constant_time_eq(known, secret.as_bytes()))
+        }
+        Credentials::LastingToken { id, proof } => {
+            verify_access_key(region, view, id, |known| lasting_token::is_valid(proof, known))
+        }
         Credentials::SessionToken { token, proof } => {
             verify_session_token(request, region, view, token, proof.as_deref().map(String::as_str))
         }
@@ -263,11 +270,11 @@ fn verify_access_key(
     region: &RegionServer,
     view: &View,
     id: &str,
-    secret: &str,
+    knows_secret: impl FnOnce(&[u8]) -> bool,
 ) -> Result<Caller, AuthenticationError> {
     let credential = active_access_key(view, id)?;
     let expected = region.decrypt_access_key_secret(credential)?;
-    if constant_time_eq(&expected, secret.as_bytes()) {
+    if knows_secret(&expected) {
         Ok(access_key_caller(view, credential)?)
     } else {
         Err(Rejection::InvalidToken.into())

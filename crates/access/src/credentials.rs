@@ -19,6 +19,8 @@ pub enum Credentials {
     Signature(Box<ReceivedRequest>),
     /// An access key and its secret in clear, which only development nodes accept.
     AccessKey { id: String, secret: Zeroizing<String> },
+    /// An access key and a proof of its secret, which only the transit API accepts.
+    LastingToken { id: String, proof: Zeroizing<String> },
     /// A session token, and a proof that the caller knows the session's secret access key.
     SessionToken { token: Zeroizing<String>, proof: Option<Zeroizing<String>> },
     /// The token of an OIDC provider, and the ARN of the role to assume with it.

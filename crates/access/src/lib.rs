@@ -15,6 +15,7 @@ pub mod context;
 pub mod credentials;
 pub mod grant_token;
 pub mod json_service;
+pub mod lasting_token;
 pub mod pending_managed_key;
 pub mod pipeline;
 pub mod resolve;

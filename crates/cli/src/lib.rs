@@ -150,7 +150,7 @@ enum Command {
     Bench(bench::BenchArguments),
     /// Print temporary credentials for an OIDC token, in the format of `credential_process`.
     Credentials(credentials::CredentialsArguments),
-    /// Print a token for gRPC calls.
+    /// Print a token for gRPC calls or the transit API.
     Token(token::TokenArguments),
     /// Sign in with an OIDC provider in a browser and save a role's credentials to an AWS profile.
     Login(login::LoginArguments),

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
 use http::Response;
-use keystead_access::token_proof;
+use keystead_access::{lasting_token, token_proof};
 use keystead_aws_client::{Client, json_string_field, settings, sts};
 
 use crate::arguments::ProfileArguments;
@@ -30,6 +30,9 @@ pub struct TokenArguments {
     /// the session.
     #[arg(long, default_value_t = 43_200, value_name = "SECONDS")]
     duration: u32,
+    /// Print a token for the transit API that lasts as long as your access key.
+    #[arg(long, conflicts_with = "duration")]
+    lasting: bool,
 }
 
 pub async fn run(arguments: TokenArguments) -> Result<()> {
@@ -40,6 +43,17 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     };
     let client = Client::from_environment(endpoint.as_deref()).await?;
     let own = client.credentials();
+    if arguments.lasting {
+        ensure!(
+            own.session_token.is_none(),
+            "a lasting token needs an access key, and not a session"
+        );
+        client.account().await.context("check the access key")?;
+        return output::print_line(&lasting_token::of_access_key(
+            &own.access_key_id,
+            &own.secret_access_key,
+        ));
+    }
     if let Some(token) = &own.session_token {
         return print_token(token, &own.secret_access_key, cluster_wants_proof(&client).await);
     }
