@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use keystead_access::lasting_token;
 use keystead_aws_client::{Client, Credentials};
 use keystead_config::{ExternalConfig, declared, parse_address};
 use keystead_node::dev::{self, DevConfig, seed};
@@ -64,6 +65,9 @@ pub struct DevArguments {
     /// Fill the first account with a small example, to try the console.
     #[arg(long)]
     demo: bool,
+    /// Also serve Vault's transit API, with the keys of the first account.
+    #[arg(long)]
+    transit: bool,
     /// TOML file with the settings xks_proxy, hsm and attestation of `keystead server`.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -81,9 +85,17 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     let needs_directory = has_demo && arguments.ephemeral && address.ip().is_loopback();
     let temporary = needs_directory.then(directory_for_demo).flatten();
     let config = load_config(arguments, temporary.as_ref())?;
-    let socket_dir = config.socket_dir().cloned();
+    let (socket_dir, has_transit) = (config.socket_dir().cloned(), config.has_transit);
     let announce = move |account: &NewAccount, region: &Region, address: SocketAddr, operations| {
         print_shell_exports(account, region, local(address), operations)?;
+        if has_transit {
+            let token =
+                lasting_token::of_access_key(account.access_key_id.as_str(), &account.secret);
+            print_line(&format!(
+                "export VAULT_ADDR='http://{}'\nexport VAULT_TOKEN='{token}'",
+                local(address)
+            ))?;
+        }
         let root = root_client(account, region, local(address))?;
         // A node for other machines is in a container, as a rule, where no browser could open the link.
         let start = || {
@@ -154,6 +166,7 @@ fn load_config(arguments: DevArguments, temporary: Option<&TempDir>) -> Result<D
         is_lenient: arguments.lenient,
         shares_iam: arguments.share_iam || (arguments.lenient && arguments.ephemeral),
         allowed_origins: arguments.allowed_origins,
+        has_transit: arguments.transit,
         keys: seed.to_keys(accounts.first().context("there is no account")?.account)?,
         accounts,
         declared_state: arguments.apply.zip(declared),

@@ -23,6 +23,7 @@ mod seals;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod transit;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -106,6 +107,7 @@ pub struct Config {
     pub oidc_issuers: Vec<IssuerConfig>,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
+    pub transit: Option<keystead_transit::Mounts>,
     /// Security checks that are off by default, because earlier releases did not have them.
     pub security: SecuritySettings,
     pub fips: FipsSettings,
@@ -235,6 +237,7 @@ impl Config {
             min_free_bytes: read.parse_with("storage", "min_free", parse_size)?,
             quotas: quotas::read_quotas(&read)?,
             oidc_issuers: oidc::read_issuers(&read)?,
+            transit: transit::read(&read)?,
             jwks_account: read.parse_with("jwks", "account", |id| Ok(id.parse()?))?,
             security: SecuritySettings {
                 require_token_proof: read.flag("security", "require_token_proof")?,

@@ -48,6 +48,12 @@ pub const SETTINGS: &[Setting] = &[
         "account whose published keys are at /.well-known/jwks.json; default: none",
     ),
     (
+        "transit",
+        "account",
+        "account whose keys Vault's transit API serves; default: none, and that API is off",
+    ),
+    ("transit", "mounts", "list of the paths below /v1/ at which it is served; default: transit"),
+    (
         "security",
         "require_token_proof",
         "refuse session tokens in gRPC calls that do not prove their secret; default: false",

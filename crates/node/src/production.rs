@@ -117,8 +117,11 @@ async fn run_node(
             cluster::enrol_until_removed(&region.server, &region.enrolment, &seeds).await
         });
     }
-    let options =
-        FrontendOptions { jwks_account: config.jwks_account, ..FrontendOptions::default() };
+    let options = FrontendOptions {
+        jwks_account: config.jwks_account,
+        transit: config.transit.clone(),
+        ..FrontendOptions::default()
+    };
     let front = Frontend::new(regions.clone(), readiness.clone(), options)
         .with_proxies(config.proxies.clone());
     let running = RunningRegions::start(front, readiness);

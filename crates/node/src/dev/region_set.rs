@@ -45,6 +45,8 @@ pub struct DevConfig {
     pub shares_iam: bool,
     /// The origins of the web pages that may call the node.
     pub allowed_origins: Vec<String>,
+    /// Whether Vault's transit API serves the keys of the first account.
+    pub has_transit: bool,
     /// Shows the access keys of the accounts that `declared_state` creates.
     pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }

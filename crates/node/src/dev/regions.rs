@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use keystead_audit::AuditTrail;
 use keystead_server::{Frontend, FrontendOptions, Readiness};
+use keystead_transit::Mounts;
 use tokio::sync::{Mutex, watch};
 
 use super::region_set::{DevConfig, RegionSet};
@@ -25,8 +26,13 @@ impl ResettableState {
         let (set, readiness) = (Arc::new(set), Arc::new(Readiness::new(regions.clone())));
         let audit = regions.first().context("no Region")?.audit.clone();
         let jwks_account = config.accounts.first().map(|first| first.account);
-        let options =
-            FrontendOptions { accept_access_keys: true, reject_browsers: true, jwks_account };
+        let transit = jwks_account.filter(|_| config.has_transit).map(Mounts::of_account);
+        let options = FrontendOptions {
+            accept_access_keys: true,
+            reject_browsers: true,
+            jwks_account,
+            transit,
+        };
         let front = Frontend::new(regions, readiness.clone(), options);
         let front = if config.is_lenient { front.with_region_source(set.clone()) } else { front };
         Ok(Arc::new(Self { running: RunningRegions::start(front, readiness), audit, regions: set }))

@@ -1,4 +1,4 @@
-//! Serves the port for clients. Routes each request to AWS JSON, the AWS query protocol or gRPC.
+//! Serves the port for clients. Routes each request to AWS JSON, the AWS query protocol, gRPC or transit.
 
 mod browser;
 mod grpc;
@@ -16,6 +16,7 @@ mod response;
 mod routes;
 mod run_to_completion;
 mod sealed;
+mod transit;
 
 use std::net::IpAddr;
 use std::pin::pin;
@@ -29,6 +30,7 @@ use keystead_net::body::{self, BodyError, RequestBody};
 use keystead_net::listener::{CloseConnection, KnownCaller, ResponseFuture, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::throttle::FairScheduler;
+use keystead_transit::Mounts;
 use keystead_types::AccountId;
 use rustls::ServerConnection;
 use tokio_util::task::TaskTracker;
@@ -53,7 +55,7 @@ const MAX_BODY_BYTES: usize = 1024 * 1024;
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct FrontendOptions {
     /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
     pub accept_access_keys: bool,
@@ -61,6 +63,8 @@ pub struct FrontendOptions {
     pub reject_browsers: bool,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
+    /// Set if Vault's transit API is served.
+    pub transit: Option<Mounts>,
 }
 
 /// Serves client requests for all Regions on one listener.
@@ -70,6 +74,7 @@ pub struct Frontend {
     options: FrontendOptions,
     proxies: Proxies,
     grpc: grpc_standard::StandardServices,
+    readiness: Arc<Readiness>,
     scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
     detached_requests: TaskTracker,
@@ -82,12 +87,21 @@ impl Frontend {
         readiness: Arc<Readiness>,
         options: FrontendOptions,
     ) -> Self {
-        let grpc = grpc_standard::StandardServices::new(readiness);
+        let grpc = grpc_standard::StandardServices::new(readiness.clone());
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::default(), FairScheduler::new());
         let detached = TaskTracker::new();
         let regions = Regions { fixed: regions, source: None };
-        Self { regions, registry, options, proxies, grpc, scheduler, detached_requests: detached }
+        Self {
+            regions,
+            registry,
+            options,
+            proxies,
+            grpc,
+            readiness,
+            scheduler,
+            detached_requests: detached,
+        }
     }
 
     #[must_use]
@@ -134,7 +148,7 @@ impl Service for Frontend {
         mut request: http::Request<RequestBody>,
         info: Arc<ConnectionInfo>,
     ) -> ResponseFuture {
-        let route = Route::for_request(&request);
+        let route = Route::for_request(&request, self.options.transit.is_some());
         let deadline = (route == Route::Grpc).then(|| grpc::parse_timeout(request.headers()));
         let is_standard = route == Route::Grpc && grpc_standard::is_standard_service(&request);
         let answering: ResponseFuture = if is_standard
@@ -207,12 +221,13 @@ impl Frontend {
             _ if head.headers.contains_key(header::CONTENT_ENCODING) => {
                 request.body = Err(serialization_error("Content-Encoding is not supported."));
             }
-            Route::Query | Route::AwsJson => {}
+            Route::Query | Route::AwsJson | Route::Transit => {}
         }
         match (route, &mut request.context(info, &self.proxies)) {
             (Route::Grpc, Ok(context)) => grpc::serve(self, request, context, info).await,
             (Route::Grpc, Err(error)) => grpc_status::error_to_status(error, None).into_http(),
             (Route::Query, Ok(context)) => Box::pin(query::serve(self, request, context)).await,
+            (Route::Transit, Ok(context)) => Box::pin(transit::serve(self, request, context)).await,
             (_, Ok(context)) => json::serve(self, request, context).await,
             (_, Err(error)) => json::error_response(error, None),
         }

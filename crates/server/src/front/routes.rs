@@ -11,15 +11,17 @@ pub(super) enum Route {
     /// The AWS query protocol of IAM and STS. The parameters are in the URL or in a form body.
     Query,
     AwsJson,
+    Transit,
     NotFound,
 }
 
 impl Route {
-    pub(super) fn for_request<B>(request: &Request<B>) -> Self {
+    pub(super) fn for_request<B>(request: &Request<B>, has_transit: bool) -> Self {
         let (path, headers) = (request.uri().path(), request.headers());
         match *request.method() {
             _ if path.ends_with(JWKS_PATH) => Self::Jwks,
             _ if is_grpc(headers) => Self::Grpc,
+            _ if has_transit && path.starts_with(keystead_transit::PATH_PREFIX) => Self::Transit,
             _ if path != "/" => Self::NotFound,
             Method::GET if has_action(request.uri()) => Self::Query,
             Method::POST if is_form(headers) => Self::Query,

@@ -12,7 +12,7 @@ use keystead_types::RequestId;
 use rustls::ServerConnection;
 
 use super::routes::{is_form, is_grpc};
-use super::{grpc_status, json, query};
+use super::{grpc_status, json, query, transit};
 use crate::front::Service;
 
 /// Rejects every request with the "sealed" error.
@@ -29,6 +29,9 @@ impl Service for SealedService {
             let id = random::bytes().ok().map(RequestId::from_random);
             if is_grpc(headers) {
                 grpc_status::error_to_status(&error, id).into_http()
+            } else if request.uri().path().starts_with(keystead_transit::PATH_PREFIX) {
+                let status = keystead_transit::status(request.uri().path(), async { false }).await;
+                transit::response(status.unwrap_or_else(|| error.into()), id)
             } else if is_form(headers) {
                 query::unavailable_response(headers, error, id)
             } else {

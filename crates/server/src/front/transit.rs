@@ -1,0 +1,44 @@
+//! Vault's transit API, for the default Region.
+
+use http::{Response, StatusCode};
+use keystead_access::context::RequestContext;
+use keystead_api::messages;
+use keystead_transit::{Reply, Services};
+use keystead_types::RequestId;
+use tonic::body::Body;
+
+use super::request::HttpRequest;
+use super::response::{add_common_headers, full_response};
+use super::{Frontend, body_error};
+
+/// Every request may use this much memory without a reservation.
+const FREE_BYTES: usize = 4096;
+
+pub(super) async fn serve(
+    front: &Frontend,
+    HttpRequest { received, body, memory }: HttpRequest,
+    context: &mut RequestContext,
+) -> Response<Body> {
+    let (Some(mounts), Some(served)) = (&front.options.transit, front.regions.default()) else {
+        return response(messages::internal().into(), None);
+    };
+    let is_ready = async { Box::pin(front.readiness.check()).await.is_ok() };
+    if let Some(reply) = keystead_transit::status(received.head.uri.path(), is_ready).await {
+        return response(reply, None);
+    }
+    let reserve = |bytes| match memory.upgrade().filter(|_| bytes > FREE_BYTES) {
+        Some(memory) => memory.grow_by(bytes).map_err(body_error),
+        None => Ok(()),
+    };
+    let (kms, region, audit) = (&served.kms, &*served.server, &*served.audit);
+    let services = Services { kms, region, audit, mounts, reserve: &reserve };
+    let reply = keystead_transit::serve(services, &received.head, body, context).await;
+    response(reply, Some(context.request_id))
+}
+
+pub(super) fn response(Reply { status, body }: Reply, id: Option<RequestId>) -> Response<Body> {
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = full_response(status, "application/json", body);
+    add_common_headers(&mut response, id);
+    response
+}

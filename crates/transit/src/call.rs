@@ -1,0 +1,150 @@
+//! One request, and the calls of KMS that it makes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use keystead_access::authenticate::authenticate;
+use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
+use keystead_access::pipeline::{self, Attempt, Failure, RequestHandler};
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_audit::{AuditTrail, Event};
+use keystead_kms::operations::Operation;
+use keystead_kms::{Input, Kms};
+use keystead_region::region::RegionServer;
+use keystead_region::throttle::Class;
+use keystead_state::{Key, View};
+use keystead_telemetry::RequestTrace;
+use keystead_types::{AliasArn, AliasName};
+use serde_json::Value;
+
+use crate::fault::Fault;
+use crate::mounts::{Mounts, alias_of};
+
+/// The source of the audit records that are of no operation of KMS.
+const EVENT_SOURCE: &str = "transit.keystead";
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub struct Services<'a> {
+    pub kms: &'a Kms,
+    pub region: &'a RegionServer,
+    pub audit: &'a AuditTrail,
+    pub mounts: &'a Mounts,
+    /// Takes so many bytes more from the node's memory for requests.
+    pub reserve: &'a (dyn Fn(usize) -> Result<(), Error> + Sync),
+}
+
+/// The status of a reply, and its member `data`.
+pub(crate) struct Output(pub u16, pub Value);
+
+impl Output {
+    pub const NONE: Self = Self(204, Value::Null);
+}
+
+impl From<Value> for Output {
+    fn from(data: Value) -> Self {
+        Self(200, data)
+    }
+}
+
+pub(crate) struct KeyName<'a> {
+    pub name: &'a str,
+    pub alias: AliasName,
+    pub alias_arn: String,
+}
+
+pub(crate) struct Call<'a> {
+    pub services: Services<'a>,
+    context: &'a RequestContext,
+    /// Each audit record needs ids of its own. The first has the id that the reply names.
+    has_record: AtomicBool,
+}
+
+impl<'a> Call<'a> {
+    pub fn new(services: Services<'a>, context: &'a RequestContext) -> Self {
+        Self { services, context, has_record: AtomicBool::new(false) }
+    }
+
+    pub fn key_name<'n>(&self, mount: &str, name: &'n str) -> Result<KeyName<'n>, Fault> {
+        let text =
+            "unsupported path: a key's name has letters, digits and _, and inside also - and .";
+        let alias = alias_of(mount, name).ok_or_else(|| Fault::new(404, text))?;
+        let (region, account) = (self.services.region.name().clone(), self.services.mounts.account);
+        let alias_arn = AliasArn { region, account, name: alias.clone() }.to_string();
+        Ok(KeyName { name, alias, alias_arn })
+    }
+
+    /// Returns a context with new ids.
+    pub fn next_context(&self) -> Result<Box<RequestContext>, Error> {
+        self.context.for_next_item(RequestTrace::start(None)).map(Box::new)
+    }
+
+    fn context_unless_first(&self) -> Result<Option<Box<RequestContext>>, Error> {
+        self.has_record.swap(true, Ordering::Relaxed).then(|| self.next_context()).transpose()
+    }
+
+    pub async fn invoke<O: Operation>(
+        &self,
+        input: impl Into<Input<O::Input>>,
+    ) -> Result<O::Output, Error> {
+        let next = self.context_unless_first()?;
+        let context = next.as_deref().unwrap_or(self.context);
+        Box::pin(self.services.kms.invoke::<O>(context, input.into())).await.result
+    }
+
+    /// Returns a key without a check of the caller. It may choose the parameters of a call, and
+    /// nothing of it may show before that call is authorised.
+    pub async fn peek(&self, name: &KeyName<'_>) -> Result<Option<Arc<Key>>, Fault> {
+        let view = self.services.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
+        let alias = view.alias(self.services.mounts.account, &name.alias);
+        Ok(alias.and_then(|alias| view.key(&alias.target)).cloned())
+    }
+
+    /// Authenticates the caller, and writes an audit record.
+    pub async fn identify(&self) -> Result<Caller, Fault> {
+        Ok(self.record("LookupToken", None).await?)
+    }
+
+    /// Records a request that failed before any call. A stranger learns only that it is not known.
+    pub async fn refuse(&self, fault: Fault) -> Fault {
+        if self.has_record.load(Ordering::Relaxed) || fault.status >= 500 {
+            return fault;
+        }
+        let error = Error::new(ErrorCode::ValidationException, fault.message.clone());
+        match self.record("Unknown", Some(error)).await {
+            Err(error) if error.code() != ErrorCode::ValidationException => error.into(),
+            _ => fault,
+        }
+    }
+
+    async fn record(&self, name: &'static str, error: Option<Error>) -> Result<Caller, Error> {
+        let (Services { region, audit, .. }, next) = (self.services, self.context_unless_first()?);
+        let context = next.as_deref().unwrap_or(self.context);
+        let event = context.audit_event(EVENT_SOURCE, name, region.name());
+        let handler = Identification { region, context, error };
+        Box::pin(pipeline::run(&handler, region, audit, context, event)).await.result
+    }
+}
+
+struct Identification<'a> {
+    region: &'a RegionServer,
+    context: &'a RequestContext,
+    error: Option<Error>,
+}
+
+impl RequestHandler for Identification<'_> {
+    type Response = Caller;
+    type Fault = Error;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
+        authenticate(self.context, self.region, view, "kms").map(Some)
+    }
+
+    async fn execute(&self, attempt: Attempt, _: &mut Event) -> Result<Caller, Failure> {
+        let caller = attempt.caller.ok_or_else(messages::internal)?;
+        self.region.throttle.charge_quota(caller.principal.account(), Class::Lists)?;
+        self.error.clone().map_or(Ok(caller), |error| Err(error.into()))
+    }
+}

@@ -1,0 +1,54 @@
+//! Errors in Vault's form.
+
+use keystead_api::{Error, ErrorCode};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Fault {
+    pub status: u16,
+    /// Empty for a missing key or list, as in Vault.
+    pub message: String,
+    /// Set if an operation of KMS has failed, and so the audit trail has the error.
+    pub code: Option<ErrorCode>,
+}
+
+impl Fault {
+    pub fn new(status: u16, message: impl Into<String>) -> Self {
+        Self { status, message: message.into(), code: None }
+    }
+
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(400, message)
+    }
+
+    pub fn is_denial(&self) -> bool {
+        self.code == Some(ErrorCode::AccessDeniedException)
+    }
+
+    /// Whether other items of a batch may still succeed.
+    pub fn is_of_item(&self) -> bool {
+        let is_of_key =
+            matches!(self.code, Some(ErrorCode::NotFoundException | ErrorCode::DisabledException));
+        (self.status == 400 && !is_of_key) || self.is_denial()
+    }
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        let cause = error.message_or_fallback();
+        let (status, message) = match error.code() {
+            ErrorCode::AccessDeniedException
+            | ErrorCode::ExpiredTokenException
+            | ErrorCode::MissingAuthenticationTokenException
+            | ErrorCode::UnrecognizedClientException => {
+                (403, format!("permission denied: {cause}"))
+            }
+            ErrorCode::NotFoundException => (400, "encryption key not found".to_owned()),
+            ErrorCode::IncorrectKeyException | ErrorCode::InvalidCiphertextException => {
+                (400, "cipher: message authentication failed".to_owned())
+            }
+            ErrorCode::ThrottlingException => (429, cause.to_owned()),
+            _ => (error.http_status(), cause.to_owned()),
+        };
+        Self { status, message, code: Some(error.code()) }
+    }
+}

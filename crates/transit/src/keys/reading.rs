@@ -1,0 +1,143 @@
+//! Reads and lists keys.
+
+use std::sync::Arc;
+
+use base64_simd::STANDARD;
+use keystead_api::{ErrorCode, kms, messages};
+use keystead_kms::operations::describe_key::DescribeKey;
+use keystead_kms::operations::get_public_key::GetPublicKey;
+use keystead_kms::operations::list_aliases::ListAliases;
+use keystead_state::{Key, Material};
+use keystead_types::{KeySpec, KeyUsage};
+use serde_json::{Value, json};
+
+use crate::call::{Call, KeyName, Output};
+use crate::fault::Fault;
+use crate::fields::Fields;
+use crate::key_types::type_of;
+use crate::mounts::name_of;
+
+/// With the value `true`, this tag lets the transit API delete the key.
+pub(super) const DELETION_TAG: &str = "transit:deletion_allowed";
+pub(super) const DAY_SECONDS: u64 = 86_400;
+const ED25519_KEY_BYTES: usize = 32;
+/// The memory of one listed name, besides three copies of its text.
+const LISTED_BYTES: usize = 96;
+
+/// Returns a key that the caller may describe.
+pub(super) async fn find(call: &Call<'_>, name: &KeyName<'_>) -> Result<Arc<Key>, Fault> {
+    let input =
+        kms::DescribeKeyRequest { key_id: Some(name.alias_arn.clone()), ..Default::default() };
+    stored(call, call.invoke::<DescribeKey>(input).await?.key_metadata.unwrap_or_default().key_id())
+}
+
+/// Returns a key as it is after the calls so far.
+pub(super) fn stored(call: &Call<'_>, id: &str) -> Result<Arc<Key>, Fault> {
+    let key = id.parse().ok().and_then(|id| call.services.region.view().key(&id).cloned());
+    Ok(key.ok_or_else(messages::internal)?)
+}
+
+pub(super) fn arn_of(call: &Call<'_>, key: &Key) -> Option<String> {
+    Some(call.services.region.key_arn(key).to_string())
+}
+
+pub(super) fn may_be_deleted(key: &Key) -> bool {
+    key.tags.iter().any(|tag| tag == (DELETION_TAG, "true"))
+}
+
+/// Fails for a caller of another account, whose CreateKey and ListAliases concern that account.
+pub(super) async fn require_owner(call: &Call<'_>) -> Result<(), Fault> {
+    let is_owner = call.identify().await?.principal.account() == call.services.mounts.account;
+    let text =
+        "permission denied: only the account of the mount can create, list and delete its keys";
+    is_owner.then_some(()).ok_or_else(|| Fault::new(403, text))
+}
+
+pub(crate) async fn read(call: &Call<'_>, name: KeyName<'_>) -> Result<Output, Fault> {
+    let key = find(call, &name).await.map_err(|fault| match fault.code {
+        Some(ErrorCode::NotFoundException) => Fault::new(404, ""),
+        _ => fault,
+    })?;
+    Ok(describe(&name, &key, public_key(call, &name, &key).await?))
+}
+
+pub(super) fn describe(name: &KeyName<'_>, key: &Key, public_key: Option<String>) -> Output {
+    let (kind, is_symmetric) = (type_of(key.spec.as_str()), key.spec == KeySpec::SymmetricDefault);
+    let latest = key.current_material.map_or(0, |position| position + 1);
+    let version = |material: &Material| match key.usage {
+        KeyUsage::SignVerify => json!({
+            "certificate_chain": "",
+            "creation_time": material.created.to_string(),
+            "name": kind.replace("ecdsa-p", "P-"),
+            "public_key": public_key.as_deref().unwrap_or_default(),
+        }),
+        _ => material.created.seconds().into(),
+    };
+    let versions =
+        (1..=latest).map(|number| number.to_string()).zip(key.materials.iter().map(version));
+    let period = key.rotation.as_ref().map_or(0, |it| u64::from(it.period_days) * DAY_SECONDS);
+    let (member, value) = match key.spec.as_str().strip_prefix("HMAC_").map(str::parse::<u32>) {
+        Some(Ok(bits)) => ("key_size", Value::from(bits / 8)),
+        _ => ("keys", versions.collect()),
+    };
+    Output::from(json!({
+        "name": name.name,
+        "type": kind,
+        member: value,
+        "latest_version": latest,
+        "auto_rotate_period": period,
+        "deletion_allowed": may_be_deleted(key),
+        "imported_key": key.origin.as_str() == "EXTERNAL",
+        "supports_encryption": is_symmetric,
+        "supports_decryption": is_symmetric,
+        "supports_derivation": is_symmetric,
+        "supports_signing": key.usage == KeyUsage::SignVerify,
+        "soft_deleted": key.deletion_at.is_some(),
+        "derived": false,
+        "exportable": false,
+        "allow_plaintext_backup": false,
+        "min_available_version": 0,
+        "min_decryption_version": 1,
+        "min_encryption_version": 0,
+    }))
+}
+
+/// Returns PEM, or for Ed25519 the bare key in base64.
+pub(super) async fn public_key(
+    call: &Call<'_>,
+    name: &KeyName<'_>,
+    key: &Key,
+) -> Result<Option<String>, Fault> {
+    if key.usage != KeyUsage::SignVerify {
+        return Ok(None);
+    }
+    let input =
+        kms::GetPublicKeyRequest { key_id: Some(name.alias_arn.clone()), ..Default::default() };
+    let output = call.invoke::<GetPublicKey>(input).await?;
+    let der = output.public_key();
+    if type_of(key.spec.as_str()) == "ed25519" {
+        return Ok(der.last_chunk::<ED25519_KEY_BYTES>().map(|it| STANDARD.encode_to_string(it)));
+    }
+    let lines =
+        String::from_iter(der.chunks(48).map(|line| STANDARD.encode_to_string(line) + "\n"));
+    Ok(Some(format!("-----BEGIN PUBLIC KEY-----\n{lines}-----END PUBLIC KEY-----\n")))
+}
+
+pub(crate) async fn list(
+    call: &Call<'_>,
+    mount: &str,
+    fields: &mut Fields,
+) -> Result<Output, Fault> {
+    let (after, limit) = (fields.text("after")?, fields.number("limit")?.filter(|it| *it > 0));
+    require_owner(call).await?;
+    // One call checks the permission, which covers all aliases of the account.
+    call.invoke::<ListAliases>(kms::ListAliasesRequest { limit: Some(1), ..Default::default() })
+        .await?;
+    let view = call.services.region.view();
+    let aliases = view.aliases_of(call.services.mounts.account, None);
+    let names = aliases.filter_map(|alias| name_of(mount, &alias.name));
+    let names = names.filter(|name| Some(name) > after.as_ref());
+    let names = Vec::from_iter(names.take(limit.map_or(usize::MAX, |limit| limit as usize)));
+    (call.services.reserve)(names.iter().map(|name| LISTED_BYTES + 3 * name.len()).sum())?;
+    if names.is_empty() { Err(Fault::new(404, "")) } else { Ok(json!({ "keys": names }).into()) }
+}

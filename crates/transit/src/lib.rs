@@ -1,0 +1,23 @@
+//! Serves the transit API of Vault and OpenBao by calling the operations of KMS. See ADR 12.
+#![forbid(unsafe_code)]
+
+mod batch;
+mod call;
+mod encryption;
+mod fault;
+mod fields;
+mod key_types;
+mod keys;
+mod macs;
+mod mounts;
+mod random;
+mod routes;
+mod signatures;
+mod status;
+mod tokens;
+mod versioned;
+
+pub use call::Services;
+pub use mounts::Mounts;
+pub use routes::{PATH_PREFIX, Reply, serve};
+pub use status::status;

@@ -1,0 +1,188 @@
+//! Selects the route of a request, and writes the reply.
+
+use bytes::Bytes;
+use http::request::Parts;
+use keystead_access::context::RequestContext;
+use keystead_api::Error;
+use serde_json::{Value, json};
+
+use crate::call::{Call, Output, Services};
+use crate::encryption::{Decrypt, Encrypt, Rewrap, data_key};
+use crate::fault::Fault;
+use crate::fields::Fields;
+use crate::macs::Hmac;
+use crate::signatures::{Sign, Verify};
+use crate::{batch, keys, random, tokens};
+
+pub const PATH_PREFIX: &str = "/v1/";
+const PROTOCOL: &str = "transit";
+/// To ignore one of these would send a secret in clear, or use another tenant's key.
+const REFUSED_HEADERS: [&str; 2] = ["x-vault-wrap-ttl", "x-vault-namespace"];
+const MAX_SEGMENTS: usize = 6;
+
+pub struct Reply {
+    pub status: u16,
+    /// JSON, or empty.
+    pub body: Bytes,
+}
+
+impl Reply {
+    pub(crate) fn new(status: u16, body: &Value) -> Self {
+        Self { status, body: serde_json::to_vec(body).unwrap_or_default().into() }
+    }
+
+    fn of_fault(Fault { status, message, .. }: Fault) -> Self {
+        Self::new(
+            status,
+            &json!({ "errors": Some(message).filter(|it| !it.is_empty()).as_slice() }),
+        )
+    }
+}
+
+impl From<Error> for Reply {
+    fn from(error: Error) -> Self {
+        Self::of_fault(error.into())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Verb {
+    Read,
+    List,
+    Write,
+    Delete,
+}
+
+/// The future must be polled to its end, like that of `Kms::invoke`.
+pub async fn serve(
+    services: Services<'_>,
+    head: &Parts,
+    body: Result<Bytes, Error>,
+    context: &mut RequestContext,
+) -> Reply {
+    // A request can make several changes, so it cannot be the retry of one.
+    (context.protocol, context.invocation) = (Some(PROTOCOL), None);
+    context.credentials = tokens::credentials(&head.headers);
+    let call = Call::new(services, context);
+    let answer = async {
+        let (verb, mut fields) = read(services, head, &body?)?;
+        let path = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
+        let path = Vec::from_iter(path.trim_end_matches('/').splitn(MAX_SEGMENTS, '/'));
+        Ok((route(&call, verb, &path, &mut fields).await?, fields.warning()))
+    };
+    match answer.await {
+        Ok((Output(status, Value::Null), _)) => Reply { status, body: Bytes::new() },
+        Ok((Output(status, data), warning)) => {
+            let (id, warnings) = (context.request_id, json!(warning.map(|text| [text])));
+            let body = format!(
+                r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":{warnings},"auth":null}}"#
+            );
+            Reply { status, body: body.into() }
+        }
+        Err(fault) => Reply::of_fault(call.refuse(fault).await),
+    }
+}
+
+fn read(services: Services<'_>, head: &Parts, body: &[u8]) -> Result<(Verb, Fields), Fault> {
+    let is_set = |name: &&&str| head.headers.get(**name).is_some_and(|value| !value.is_empty());
+    if let Some(name) = REFUSED_HEADERS.iter().find(is_set) {
+        return Err(Fault::invalid(format!("the header {name} is not supported")));
+    }
+    match head.method.as_str() {
+        "POST" | "PUT" => {
+            (services.reserve)(Fields::memory_for(body)?)?;
+            Ok((Verb::Write, Fields::parse(body)?))
+        }
+        "DELETE" => Ok((Verb::Delete, Fields::default())),
+        method @ ("GET" | "LIST") => {
+            let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
+            let known = query.filter(|(name, _)| matches!(&**name, "list" | "after" | "limit"));
+            let mut fields = Fields::of(known.collect())?;
+            let is_list = fields.flag("list")? == Some(true) || method == "LIST";
+            Ok((if is_list { Verb::List } else { Verb::Read }, fields))
+        }
+        _ => Err(wrong_method()),
+    }
+}
+
+async fn route(
+    call: &Call<'_>,
+    verb: Verb,
+    path: &[&str],
+    fields: &mut Fields,
+) -> Result<Output, Fault> {
+    let is_mount = |name: &str| call.services.mounts.names.iter().any(|mount| mount == name);
+    match *path {
+        ["auth", "token", "lookup-self"] => tokens::look_up(call).await,
+        ["auth", "token", "renew-self"] => Err(Fault::invalid("lease is not renewable")),
+        ["auth", "token", "revoke-self"] => Err(Fault::invalid(
+            "a token cannot revoke itself: deactivate its access key, or revoke its sessions",
+        )),
+        [mount, ..] if !is_mount(mount) => Err(unknown_path()),
+        [_, "export" | "byok-export" | "backup" | "restore", ..] => {
+            Err(Fault::invalid(format!("this route is not supported: {}", keys::NEVER_EXPORTED)))
+        }
+        [mount, "keys", ref rest @ ..] => {
+            Box::pin(manage_keys(call, verb, mount, rest, fields)).await
+        }
+        [mount, ref rest @ ..] if verb == Verb::Write => use_key(call, mount, rest, fields).await,
+        _ => Err(wrong_method()),
+    }
+}
+
+async fn use_key(
+    call: &Call<'_>,
+    mount: &str,
+    path: &[&str],
+    fields: &mut Fields,
+) -> Result<Output, Fault> {
+    let (key, hash) = (|name| call.key_name(mount, name), path.get(2).copied());
+    match *path {
+        ["encrypt", name] => batch::run(Encrypt::new(key(name)?, fields)?, call, fields).await,
+        ["decrypt", name] => batch::run(Decrypt(key(name)?), call, fields).await,
+        ["rewrap", name] => {
+            batch::run(Rewrap(Encrypt::new(key(name)?, fields)?), call, fields).await
+        }
+        ["datakey", kind, name] => data_key(call, key(name)?, kind, fields).await,
+        ["hmac", name] | ["hmac", name, _] => {
+            batch::run(Hmac::new(key(name)?, hash, fields)?, call, fields).await
+        }
+        ["sign", name] | ["sign", name, _] => {
+            batch::run(Sign::new(call, key(name)?, hash, fields).await?, call, fields).await
+        }
+        ["verify", name] | ["verify", name, _] => {
+            batch::run(Verify(Sign::new(call, key(name)?, hash, fields).await?), call, fields).await
+        }
+        ["random", ref rest @ ..] if rest.len() <= 2 => random::generate(call, rest, fields).await,
+        _ => Err(unknown_path()),
+    }
+}
+
+async fn manage_keys(
+    call: &Call<'_>,
+    verb: Verb,
+    mount: &str,
+    path: &[&str],
+    fields: &mut Fields,
+) -> Result<Output, Fault> {
+    let key = |name| call.key_name(mount, name);
+    match (verb, path) {
+        (Verb::List, []) => keys::list(call, mount, fields).await,
+        (Verb::Read, &[name]) => keys::read(call, key(name)?).await,
+        (Verb::Write, &[name]) => keys::create(call, key(name)?, fields).await,
+        (Verb::Delete, &[name]) => keys::delete(call, key(name)?).await,
+        (Verb::Write, &[name, "rotate"]) => keys::rotate(call, key(name)?).await,
+        (Verb::Write, &[name, "config"]) => keys::configure(call, key(name)?, fields).await,
+        (_, [_, "trim"]) => Err(Fault::invalid("trim is not supported: all versions decrypt")),
+        (_, [] | [_] | [_, "rotate" | "config"]) => Err(wrong_method()),
+        _ => Err(unknown_path()),
+    }
+}
+
+fn unknown_path() -> Fault {
+    Fault::new(404, "unsupported path")
+}
+
+fn wrong_method() -> Fault {
+    Fault::new(405, "unsupported operation")
+}

@@ -1,0 +1,177 @@
+"""A transit key is a KMS key: its policies, its trail and its limits apply."""
+
+import base64
+import json
+import os
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from audit_trail import development_node
+from cluster import running
+from node import ACCOUNT, OTHER_ACCOUNT, binary
+from people import new_user
+from policies import allow
+from vault_api import Vault, b64, lasting_token
+
+LONGEST, DATA = 640 << 10, b64(b"the secret data")
+
+
+def as_user(node, *statements, **more):
+    user = new_user(node, *statements, **more)
+    return user, Vault(node.endpoint, lasting_token(node, user), node.authority)
+
+
+def metadata(node, key):
+    return node.client().describe_key(KeyId=f"alias/transit/{key}")["KeyMetadata"]
+
+
+def key_count(node, **who):
+    return len(node.client(**who).list_keys(Limit=1000)["Keys"])
+
+
+def records(node):
+    return [json.loads(line) for line in node.output().splitlines() if '"eventName"' in line]
+
+
+def test_it_is_off_unless_it_is_configured(root):
+    with development_node("--ephemeral") as plain:
+        assert root.pool.request("GET", f"{plain.endpoint}/v1/sys/health").status == 404
+
+
+@pytest.mark.parametrize("size", [0, 1, 4096, 4097, LONGEST])
+def test_plaintexts_of_every_size(root, key, size):
+    plaintext, bound = b64(os.urandom(size)), {"context": b64(b"c"), "associated_data": b64(b"a")}
+    text = root.write(f"encrypt/{key}", plaintext=plaintext, **bound)["ciphertext"]
+    text = root.write(f"rewrap/{key}", ciphertext=text, **bound)["ciphertext"]
+    assert root.write(f"decrypt/{key}", ciphertext=text, **bound)["plaintext"] == plaintext
+    for name in bound:
+        assert root.status(f"decrypt/{key}", ciphertext=text, **(bound | {name: DATA})) == 400
+
+
+def test_kms_decrypts_with_the_pairs_of_a_json_context(node, root, key):
+    text = root.write(f"encrypt/{key}", plaintext=DATA, context=b64(b'{"a": "b"}'))["ciphertext"]
+    blob = base64.b64decode(text.removeprefix("vault:v1:"))
+    assert (
+        b64(node.client().decrypt(CiphertextBlob=blob, EncryptionContext={"a": "b"})["Plaintext"])
+        == DATA
+    )
+
+
+def test_policies_decide_each_item_and_the_trail_has_no_secret(node, key):
+    ours = {"StringEquals": {"kms:EncryptionContext:tenant": "a"}}
+    user, vault = as_user(node, allow("kms:Encrypt", Condition=ours))
+    items = [{"plaintext": DATA, "context": b64(b'{"tenant": "%s"}' % it)} for it in (b"b", b"a")]
+    status, reply = vault.send("POST", f"encrypt/{key}", {"batch_input": items})
+    denied, done = reply["data"]["batch_results"]
+    assert status == 400 and "permission denied" in denied["error"]
+    assert vault.status(f"decrypt/{key}", **items[1], **done) == 403
+    own = [one for one in records(node) if one["userIdentity"].get("arn") == user.arn][1:]
+    results = [(one["eventName"], one.get("errorCode")) for one in own]
+    assert results == [("Encrypt", "AccessDenied"), ("Encrypt", None), ("Decrypt", "AccessDenied")]
+    assert {one["additionalEventData"]["keysteadProtocol"] for one in own} == {"transit"}
+    assert len({one["eventID"] for one in own}) == 3
+    assert not any(it in node.output() for it in (DATA, "the secret data", vault.token[-64:]))
+
+
+@pytest.mark.parametrize(
+    "route",
+    [f"POST:{it}/{{}}" for it in ("encrypt", "decrypt", "rewrap", "sign", "verify", "hmac", "keys")]
+    + ["POST:datakey/wrapped/{}", "POST:random", "POST:keys/{}/rotate", "POST:keys/{}/config"]
+    + ["GET:keys/{}", "DELETE:keys/{}", "LIST:keys"],
+)
+def test_every_route_needs_a_permission(node, root, key, route):
+    method, path = route.split(":")
+    text = root.write(f"encrypt/{key}", plaintext=DATA)["ciphertext"]
+    body = {"plaintext": DATA, "input": DATA, "ciphertext": text, "signature": text}
+    bare = node.client("sts").get_session_token()["Credentials"]["SessionToken"]
+    strangers = [Vault(node.endpoint, it) for it in ("", root.token[:-1], "test:test", bare)]
+    for vault in (as_user(node)[1], *strangers):
+        present, absent = (vault.send(method, path.format(it), body) for it in (key, "absent"))
+        assert present[0] == 403
+        assert json.dumps(present).replace(key, "absent") == json.dumps(absent)
+
+
+def test_another_account_needs_a_grant_and_manages_nothing(node, key):
+    user, vault = as_user(node, allow("*"), account=OTHER_ACCOUNT)
+    assert vault.status(f"encrypt/{key}", plaintext=DATA) == 403
+    arn = metadata(node, key)["Arn"]
+    node.client().create_grant(KeyId=arn, GranteePrincipal=user.arn, Operations=["Encrypt"])
+    assert vault.status(f"encrypt/{key}", plaintext=DATA) == 200
+    assert vault.status("keys/theirs") == vault.send("LIST", "keys")[0] == 403
+    assert key_count(node, account=OTHER_ACCOUNT) == 0
+
+
+def test_a_session_is_a_token(node, key):
+    token = subprocess.check_output([binary(), "token", "--duration=900"], env=node.shell())
+    vault = Vault(node.endpoint, token.decode().strip())
+    assert vault.status(f"encrypt/{key}", plaintext=DATA) == 200
+    assert 0 < vault.send("GET", "/auth/token/lookup-self")[1]["data"]["ttl"] <= 900
+
+
+def test_a_key_comes_with_its_name_or_not_at_all(node, root):
+    before = key_count(node)
+    for half in ("alias", "key"):
+        naming = allow("kms:CreateAlias", f"arn:aws:kms:*:*:{half}/*")
+        assert as_user(node, allow("kms:CreateKey"), naming)[1].status("keys/raced") == 403
+    with ThreadPoolExecutor(8) as pool:
+        assert set(pool.map(root.status, ["keys/raced"] * 8)) == {200}
+    assert key_count(node) == before + 1
+    named = [
+        one for one in records(node) if one["eventName"] == "CreateKey" and "errorCode" not in one
+    ]
+    assert named[-1]["requestParameters"]["aliasName"] == "alias/transit/raced"
+
+
+def test_deletion_keeps_the_waiting_period(node, root, key):
+    arn = metadata(node, key)["Arn"]
+    assert root.send("DELETE", f"keys/{key}")[0] == 400
+    assert root.send("POST", f"keys/{key}/config", {"deletion_allowed": True}) == (204, None)
+    assert root.send("DELETE", f"keys/{key}") == (204, None)
+    assert root.send("GET", f"keys/{key}") == (404, {"errors": []})
+    assert node.client().describe_key(KeyId=arn)["KeyMetadata"]["KeyState"] == "PendingDeletion"
+
+
+@pytest.mark.parametrize(
+    "path, body, cause",
+    [
+        ("export/encryption-key/{}", {}, "never leaves"),
+        ("backup/{}", {}, "never leaves"),
+        ("keys/new", {"exportable": True}, "never leaves"),
+        ("keys/new", {"convergent_encryption": "true"}, "random salt"),
+        ("keys/new", {"auto_rotate_period": "24h"}, "90 to 2560"),
+        ("keys/{}/config", {"deletion_allowed": True, "min_decryption_version": 2}, "all versions"),
+        ("keys/{}/trim", {}, "all versions"),
+        ("encrypt/new", {"plaintext": DATA}, "not found"),
+        ("encrypt/{}", {"plaintext": DATA, "nonce": DATA}, "nonce"),
+        ("encrypt/{}", {"plaintext": DATA, "key_version": 2}, "latest"),
+        ("encrypt/{}", {"batch_input": [{"plaintext": DATA}], "context": DATA}, "each item"),
+        ("encrypt/{}", {"batch_input": [{"plaintext": DATA}] * 1001}, "1 to 1000"),
+        ("encrypt/{}", {"plaintext": b64(bytes(LONGEST + 1))}, "more than 655360"),
+        ("encrypt/{}", {"plaintext": [0] * 20_000}, "10000 values"),
+    ],
+)
+def test_a_refusal_names_its_cause_and_changes_nothing(node, root, key, path, body, cause):
+    def state():
+        return key_count(node), root.send("GET", f"keys/{key}")[1]["data"]
+
+    before, (status, reply) = state(), root.send("POST", path.format(key), body)
+    assert status == 400 and cause in reply["errors"][0]
+    assert state() == before
+
+
+@pytest.mark.parametrize("header", ["X-Vault-Wrap-TTL", "X-Vault-Namespace"])
+def test_a_header_that_would_protect_the_reply_is_refused(root, key, header):
+    assert root.send("POST", f"datakey/plaintext/{key}", {}, **{header: "60"})[0] == 400
+
+
+def test_a_revoked_token_is_over_on_every_node():
+    with running({"transit": {"account": ACCOUNT, "mounts": ["transit", "other"]}}) as cluster:
+        user, first = as_user(node := cluster.nodes[0], allow("kms:*"))
+        vaults = [Vault(one.endpoint, first.token, one.authority) for one in cluster.nodes]
+        first.write("/other/keys/k")
+        assert first.status("encrypt/k", plaintext=DATA) == 400
+        iam, named = node.client("iam"), {"UserName": user.name, "AccessKeyId": user.access_key[0]}
+        for state, status in [("Active", 200), ("Inactive", 403)] * 10:
+            iam.update_access_key(**named, Status=state)
+            assert {one.status("/other/encrypt/k", plaintext=DATA) for one in vaults} == {status}

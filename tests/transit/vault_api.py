@@ -1,0 +1,68 @@
+"""Calls Vault's API, of Keystead or of OpenBao."""
+
+import base64
+import contextlib
+import json
+import socket
+import subprocess
+
+import urllib3
+from node import binary, clean_environment, eventually
+
+
+def b64(data):
+    return base64.b64encode(data).decode()
+
+
+def lasting_token(node, user):
+    key, secret = user.access_key
+    shell = node.shell(AWS_ACCESS_KEY_ID=key, AWS_SECRET_ACCESS_KEY=secret)
+    return subprocess.check_output([binary(), "token", "--lasting"], env=shell, text=True).strip()
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def is_listening(port):
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextlib.contextmanager
+def serving(command, port, folder):
+    """Runs a server whose home is `folder`, and waits until it listens at `port`, if any."""
+    log, home = folder / f"{command[0]}.log", clean_environment(HOME=str(folder))
+    with (
+        log.open("a") as file,
+        subprocess.Popen(command, cwd=folder, env=home, stdout=file, stderr=file) as process,
+    ):
+        try:
+            eventually(lambda: not port or is_listening(port), 120, lambda: log.read_text()[-3000:])
+            yield
+        finally:
+            process.kill()
+
+
+class Vault:
+    def __init__(self, address, token, authority=None):
+        self.address, self.token = address, token
+        self.pool = urllib3.PoolManager(ca_certs=authority, retries=False, timeout=60)
+
+    def send(self, method, path, body=None, **headers):
+        """Returns the status and the JSON of the reply. A path with a slash first is below /v1."""
+        url = f"{self.address}/v1{path if path.startswith('/') else f'/transit/{path}'}"
+        data = body if body is None or isinstance(body, bytes) else json.dumps(body)
+        reply = self.pool.request(
+            method, url, body=data, headers={"X-Vault-Token": self.token} | headers
+        )
+        return reply.status, json.loads(reply.data or "null")
+
+    def write(self, path, **body):
+        status, reply = self.send("POST", path, body)
+        assert status in (200, 204), reply
+        return reply and reply["data"]
+
+    def status(self, path, **body):
+        return self.send("POST", path, body)[0]
