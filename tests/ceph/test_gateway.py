@@ -1,0 +1,126 @@
+"""Ceph's object gateway encrypts objects with SSE-KMS through three nodes behind HAProxy."""
+
+import contextlib
+import pathlib
+import subprocess
+import tempfile
+import uuid
+
+import botocore.config
+import pytest
+from botocore.exceptions import ClientError
+from cluster import running
+from node import ACCOUNT, new_client
+from people import new_user
+from policies import allow
+from vault_api import Vault, free_port, lasting_token, serving
+
+CONTENT = b"the content of an object" * 1000
+CEPH = """[global]
+fsid = {fsid}
+mon host = v2:127.0.0.1:{monitor}
+public addr = 127.0.0.1
+auth cluster required = none
+auth service required = none
+auth client required = none
+ms mon client mode = crc
+run dir = {folder}
+log file = {folder}/$name.log
+mon cluster log file = {folder}/cluster.log
+crash dir = {folder}/crash
+mon data = {folder}/mon
+osd data = {folder}/osd
+rgw data = {folder}/rgw
+osd objectstore = memstore
+osd pool default size = 1
+osd pool default pg num = 4
+osd crush chooseleaf type = 0
+rgw frontends = beast endpoint=127.0.0.1:{gateway}
+rgw crypt require ssl = false
+rgw crypt s3 kms backend = vault
+rgw crypt vault secret engine = transit
+rgw crypt vault auth = token
+rgw crypt vault token file = {folder}/token
+rgw crypt vault addr = https://127.0.0.1:{balancer}
+rgw crypt vault prefix = /v1/transit
+rgw crypt vault ssl cacert = {authority}
+"""
+HAPROXY = """listen keystead
+  bind 127.0.0.1:{balancer}
+  option redispatch 1
+  timeout connect 1s
+  timeout client 60s
+  timeout server 60s
+"""
+
+
+@contextlib.contextmanager
+def gateway(cluster, token):
+    """Runs a monitor, one OSD in memory and the gateway. Gives an S3 client."""
+    with contextlib.ExitStack() as stack:
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        ports = {name: free_port() for name in ("monitor", "gateway", "balancer")}
+        about = ports | {"fsid": uuid.uuid4(), "folder": folder, "authority": cluster.bundle}
+        members = "".join(f"  server n{it.port} {it.host}:{it.port}\n" for it in cluster.nodes)
+        (folder / "haproxy.cfg").write_text(HAPROXY.format(**about) + members)
+        (folder / "ceph.conf").write_text(CEPH.format(**about))
+        (folder / "token").touch(0o600)
+        (folder / "token").write_text(token)
+        (folder / "osd").mkdir()
+
+        def run(command):
+            subprocess.run(command.format(**about).split(), cwd=folder, check=True, timeout=120)
+
+        def start(command, port=None):
+            stack.enter_context(serving(command.split(), ports.get(port), folder))
+
+        start("haproxy -db -f haproxy.cfg", "balancer")
+        run("monmaptool --create --fsid {fsid} --addv a [v2:127.0.0.1:{monitor}] monmap")
+        run("ceph-mon -c ceph.conf -i a --mkfs --monmap monmap")
+        start("ceph-mon -c ceph.conf -i a -d", "monitor")
+        run("ceph -c ceph.conf osd create")
+        run("ceph-osd -c ceph.conf -i 0 --mkfs")
+        start("ceph-osd -c ceph.conf -i 0 -d")
+        start("radosgw -c ceph.conf -d", "gateway")
+        user = "--uid u --display-name u --access-key a --secret s"
+        run(f"radosgw-admin -c ceph.conf user create {user}")
+        yield new_client(
+            "s3",
+            endpoint_url=f"http://127.0.0.1:{ports['gateway']}",
+            region_name="us-east-1",
+            aws_access_key_id="a",
+            aws_secret_access_key="s",
+            config=botocore.config.Config(retries={"total_max_attempts": 1}),
+        )
+
+
+def test_objects_outlast_a_rotation_and_the_leader_but_not_their_key():
+    with running({"transit": {"account": ACCOUNT}}) as cluster:
+        node = cluster.followers[0]
+        admin = Vault(
+            node.endpoint, lasting_token(node, new_user(node, allow("kms:*"))), node.authority
+        )
+        admin.write("keys/objects")
+        of_bucket = {"StringLike": {"kms:EncryptionContext:aws:s3:arn": "arn:aws:s3::*:bucket/*"}}
+        user = new_user(node, allow(["kms:GenerateDataKey", "kms:Decrypt"], Condition=of_bucket))
+        with gateway(cluster, lasting_token(node, user)) as s3:
+            names, encrypted = [], {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "objects"}
+
+            def write_and_read_all(name):
+                s3.put_object(Bucket="bucket", Key=name, Body=CONTENT, **encrypted)
+                names.append(name)
+                for each in names:
+                    assert s3.get_object(Bucket="bucket", Key=each)["Body"].read() == CONTENT
+
+            s3.create_bucket(Bucket="bucket")
+            write_and_read_all("first")
+            assert admin.write("keys/objects/rotate")["latest_version"] == 2
+            write_and_read_all("rotated")
+            cluster.leader.kill()
+            write_and_read_all("without the leader")
+            kms = node.client()
+            kms.disable_key(
+                KeyId=kms.describe_key(KeyId="alias/transit/objects")["KeyMetadata"]["Arn"]
+            )
+            with pytest.raises(ClientError):
+                s3.get_object(Bucket="bucket", Key="first")
