@@ -86,9 +86,8 @@ def main() -> None:
     for name, small, large in zip(
         ("first page", "all pages"), medians[:2], medians[2:], strict=True
     ):
-        print(
-            f"{name}: {large:.2f} s with {MANY:,} principals, {large / small:.1f} times that with {FEW:,}"
-        )
+        ratio = f"{large / small:.1f} times that with {FEW:,}"
+        print(f"{name}: {large:.2f} s with {MANY:,} principals, {ratio}")
     if medians[2] / medians[0] > MAX_RATIO:
         sys.exit(f"the first page takes more than {MAX_RATIO} times as long")
 
