@@ -104,6 +104,8 @@ impl Requests<'_> {
         let is_for_services = || find_action(action).is_some_and(|it| it.is_allowed_via_service);
         let may_begin_with = |action| self.actor.may_begin_with(action, self.world);
         match key {
+            // A user needs an access key for IAM and for GetFederationToken.
+            _ if !is_session && matches!(self.target, Target::Iam(_)) => None,
             "aws:tokenissuetime" => {
                 let earliest = self.world.now.seconds().saturating_sub(LONGEST_SESSION_SECONDS);
                 Some(Domain { is_optional: !is_session, ..Values::TimesFrom(earliest).required() })
