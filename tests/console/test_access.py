@@ -6,7 +6,7 @@ import pytest
 from browsing import HOSTILE
 from node import OTHER_ACCOUNT
 from people import new_user
-from policies import allow, policy, statement
+from policies import FOREIGN_ROOT, allow, policy, statement
 from sessions import new_role, trust
 
 
@@ -66,3 +66,10 @@ def test_a_removal_shows_who_loses(tab, node, kms, alias, arn, action):
 def test_an_alias_that_publishes_the_key_says_so(tab, arn):
     tab.open("change", id=arn, action="add-alias", name="well-known/jwks/new")
     assert "publishes a signing key" in tab.text
+
+
+def test_another_account_may_depend_on_a_tag(tab, kms, arn):
+    kms.create_grant(KeyId=arn, GranteePrincipal=FOREIGN_ROOT, Operations=["Encrypt"])
+    tab.open("change", id=arn, action="tag", name="team", value="red")
+    assert f"this tag or alias: account {OTHER_ACCOUNT}" in tab.text and "Nobody" not in tab.text
+    tab.check()

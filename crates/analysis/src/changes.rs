@@ -10,7 +10,7 @@ use keystead_state::{Key, View};
 
 use crate::actor::Actor;
 use crate::analysis::{Analysis, group};
-use crate::call::{Call, Target};
+use crate::call::{Call, Given, Target};
 use crate::key_actions::{actions_of, typical};
 use crate::requests::{Requests, Supposing};
 use crate::world::World;
@@ -51,6 +51,15 @@ impl Analysis<'_> {
         let more = Vec::from_iter(more);
         changes.extend(more);
         changes
+    }
+
+    /// Whether an actor's hidden policies may tell the versions apart, by a tag or an alias.
+    pub fn may_change_unseen(&self, actor: &Actor, [old, new]: [KeyVersion<'_>; 2]) -> bool {
+        let id = old.key.id;
+        actor.is_hidden
+            && (old.key.tags != new.key.tags
+                || old.view.aliases_of_key(id).ne(new.view.aliases_of_key(id)))
+            && !self.rights(actor, old.key, None, Given::NOTHING).is_empty()
     }
 
     /// Compares two key policies alone. Returns `false` only with a proof that the new one allows no

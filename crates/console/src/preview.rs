@@ -4,7 +4,7 @@ use anyhow::Result;
 use keystead_review_api::{self as api, AccessChange, Difference, Operation};
 
 use crate::backend::Backend;
-use crate::text::{Actions, is_use};
+use crate::text::{Actions, Name, is_use};
 use crate::usage::{Usage, Use, Who};
 
 /// A page of the console asks for so many pages of a preview. Each takes the node a few seconds at most.
@@ -142,15 +142,15 @@ impl Preview {
         key_arn: &str,
         found: api::Preview,
     ) -> Self {
-        let gap = gap_of(&found);
+        let gaps = Vec::from_iter(gap_of(&found).into_iter().chain(hidden_in(&found, key_arn)));
         let api::Preview {
             mistake, locks_out, unknown_actions, changes, may_allow_more_later, ..
         } = found;
         let unknown = unknown_actions
             .iter()
             .map(|action| format!("There is no action {action}. Is it misspelt?"));
-        let is_complete = gap.is_none();
-        let (mut warnings, mut usage) = (Vec::from_iter(unknown.chain(gap)), None);
+        let is_complete = gaps.is_empty();
+        let (mut warnings, mut usage) = (Vec::from_iter(unknown.chain(gaps)), None);
         if may_allow_more_later && changes.iter().all(|change| change.gain.is_none()) {
             warnings.push(LATER_GAINS.to_owned());
         }
@@ -198,11 +198,9 @@ async fn read_pages<O: Operation<Output = api::Preview>>(
         let Some(marker) = all.next_principal.take() else { break };
         let next = backend.review(&page(marker)).await?;
         all.changes.extend(next.changes);
-        all = api::Preview {
-            changes: all.changes,
-            may_allow_more_later: all.may_allow_more_later,
-            ..next
-        };
+        all.with_hidden_policies.extend(next.with_hidden_policies);
+        all.next_principal = next.next_principal;
+        all.compares_all_requests &= next.compares_all_requests;
     }
     Ok(all)
 }
@@ -215,4 +213,10 @@ fn gap_of(preview: &api::Preview) -> Option<String> {
     Some(format!(
         "The preview stops before {next}. The principals from there on may gain or lose too."
     ))
+}
+
+fn hidden_in(preview: &api::Preview, key_arn: &str) -> Option<String> {
+    let names = preview.with_hidden_policies.iter().map(|name| name.short_beside(key_arn));
+    let names = Some(Vec::from_iter(names).join(", ")).filter(|names| !names.is_empty())?;
+    Some(format!("These may gain or lose if their own policies test this tag or alias: {names}."))
 }

@@ -145,6 +145,8 @@ crate::messages! {
         /// The actions in the policy that do not exist.
         pub unknown_actions: Vec<String>,
         pub changes: Vec<AccessChange>,
+        /// These may also gain or lose, if their hidden policies test the tag or the alias.
+        pub with_hidden_policies: Vec<String>,
         pub is_complete: bool,
         /// The first principal that was not examined.
         pub next_principal: Option<String>,

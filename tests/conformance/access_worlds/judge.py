@@ -54,7 +54,7 @@ class Judge:
         preview, keeps_alias = stage.preview(world), world.change != "DeleteAlias"
         assert access["IsComplete"] and preview["IsComplete"], preview
         stage.change(world)
-        yield from self.check_preview(preview["Changes"], before, self.results(keeps_alias))
+        yield from self.check_preview(preview, before, self.results(keeps_alias))
         gains, losses = (self.examples(preview["Changes"], kind) for kind in ("Gain", "Loss"))
         yield from self.check_examples(gains, losses, keeps_alias)
         stage.undo(world)
@@ -116,7 +116,10 @@ class Judge:
             if is_reached and not {caller.arn, caller.entity} & reached:
                 yield "not on the user's page", caller
 
-    def check_preview(self, changes, before, after):
+    def check_preview(self, preview, before, after):
+        changes, hidden = preview["Changes"], set(preview.get("WithHiddenPolicies", []))
+        assert not hidden or self.world.change in ("UntagResource", "DeleteAlias")
+        self.counts["previews that doubt hidden policies"] += bool(hidden)
         naming = self.world.statements + self.world.new_statements + self.world.grants
         for (caller, action), outcomes in before.items():
             rows = rows_of(caller, changes, names_of(caller, naming))
@@ -126,6 +129,8 @@ class Judge:
                 if old == new or (new and is_gone):
                     continue
                 self.counts["changed decisions"] += 1
+                if not is_own(caller) and hidden & names_of(caller, naming):
+                    continue
                 kind = "Gain" if new else "Loss"
                 # Release 0.3.0 does not tell gains from losses.
                 if not any(action in row["Actions"] and row.get(kind, True) for row in rows):

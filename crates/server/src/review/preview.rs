@@ -87,8 +87,12 @@ fn compare(
 ) -> Result<Preview, Fault> {
     let (analysis, versions) =
         (reviewer.analysis(), [KeyVersion { view: reviewer.view, key: old }, new]);
+    let mut with_hidden_policies = Vec::new();
     let (changes, next_principal) =
         reviewer.page(analysis.actors_for(&[old, new.key]), marker, |actor| {
+            if analysis.may_change_unseen(actor, versions) {
+                with_hidden_policies.push(reviewer.count(actor.name.clone()));
+            }
             let mut changes = analysis.changes(actor, versions);
             let paths = if changes.is_empty() { Ok(Vec::new()) } else { analysis.paths_to(actor) };
             for change in &mut changes {
@@ -100,6 +104,7 @@ fn compare(
     let is_complete = next_principal.is_none();
     Ok(Preview {
         changes,
+        with_hidden_policies,
         is_complete,
         next_principal,
         compares_all_requests: true,

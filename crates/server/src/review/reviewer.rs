@@ -72,7 +72,7 @@ impl<'a> Reviewer<'a> {
         &self,
         actors: impl Iterator<Item = Actor>,
         marker: &str,
-        rows_of: impl Fn(&Actor) -> Vec<T>,
+        mut rows_of: impl FnMut(&Actor) -> Vec<T>,
     ) -> Result<(Vec<T>, Option<String>), Fault> {
         let mut actors = actors.skip_while(|it| !marker.is_empty() && it.name != marker).peekable();
         actors.peek().ok_or_else(messages::invalid_marker)?;
