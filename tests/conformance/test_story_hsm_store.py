@@ -45,6 +45,13 @@ class Tokens:
     def objects(self):
         return self.tool("--list-objects")
 
+    def is_empty(self):
+        """The tool can fail while the node writes to the token."""
+        try:
+            return not self.objects()
+        except subprocess.CalledProcessError:
+            return False
+
 
 @pytest.fixture
 def tokens(tmp_path):
@@ -135,7 +142,7 @@ def test_from_creation_to_deletion(server, kms, tokens, clock):
     eventually(lambda: not kms.list_keys()["Keys"], 30, kms.list_keys)
     assert later["KeyId"] in tokens.objects()
     store.connect()
-    eventually(lambda: not tokens.objects(), 30, tokens.objects)
+    eventually(tokens.is_empty, 30, tokens.objects)
     store.disconnect()
     store.delete()
 
