@@ -103,8 +103,10 @@ def test_the_preview_agrees_with_real_calls():
             document["Statement"].append(lent)
             return reviewed(node, "PreviewKeyPolicy", KeyId=arn, Policy=json.dumps(document))
 
-        said, before = conditions_of(reviewed(node, "ListKeyAccess", KeyId=arn)), observe()
+        before = observe()
         for _ in range(CHANGES):
+            # Conditions can get other words and keep their meaning, which is no change.
+            said = conditions_of(reviewed(node, "ListKeyAccess", KeyId=arn))
             document, answer = random_policy(generator, preview)
             document["Statement"].append(lent)
             kms.put_key_policy(KeyId=arn, Policy=json.dumps(document))
