@@ -192,7 +192,7 @@ impl RejectionLog {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, NotConnected, UnexpectedEof};
         if matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe | NotConnected) {
             // A member tries several addresses at once, and hangs up on the slower ones.
-            return tracing::debug!(%error, %from, "a peer hung up during the handshake");
+            return tracing::debug!(%error, %from, "a connection ended during its handshake");
         }
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
@@ -263,8 +263,10 @@ impl ConnectionRouter {
     }
 }
 
+/// A node that becomes a member replaces its services, and their callers try again. That is no
+/// rejection, so the error has a kind that [`RejectionLog`] does not warn about.
 fn listener_closed() -> io::Error {
-    io::Error::other("the listener is closing")
+    io::Error::new(io::ErrorKind::NotConnected, "the listener is closing")
 }
 
 async fn with_timeout<T>(
@@ -358,5 +360,19 @@ impl<C: Unpin> AsyncWrite for TlsConnection<C> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.open_stream(cx)?.poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_that_closes_logs_no_rejection() {
+        let (log, from) = (RejectionLog::default(), IpAddr::from([127, 0, 0, 1]));
+        log.log(from, &listener_closed());
+        assert!(log.0.lock().unwrap().is_empty());
+        log.log(from, &io::Error::other("the certificate names no node"));
+        assert_eq!(log.0.lock().unwrap().len(), 1);
     }
 }
