@@ -164,7 +164,7 @@ impl Change {
                 )
             }
             "untag" => change(
-                format!("Remove a tag from {name}"),
+                format!("Remove the tag {value} from {name}"),
                 "Policies that ask for tags may then decide otherwise.",
                 "UntagResource",
                 json!({ "TagKeys": [value] }),
@@ -172,7 +172,7 @@ impl Change {
                     .concat(),
             ),
             "revoke-grant" => change(
-                format!("Revoke a grant of {name}"),
+                format!("Revoke the grant {}… of {name}", &value[..value.floor_char_boundary(8)]),
                 "The grantee loses what the grant allows, at once.",
                 "RevokeGrant",
                 json!({ "GrantId": value }),

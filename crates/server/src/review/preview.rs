@@ -50,8 +50,19 @@ pub(super) fn of_change(
         Some((view, _)) => view,
         None => return Err(refused("the cluster does not support it")),
     };
-    let key = view.key(&old.id).unwrap_or(&old);
-    compare(reviewer, &old, KeyVersion { view: &view, key }, &input.marker)
+    let new = KeyVersion { view: &view, key: view.key(&old.id).unwrap_or(&old) };
+    let locks_out =
+        loses_the_policy(reviewer, [KeyVersion { view: reviewer.view, key: &old }, new]);
+    Ok(Preview { locks_out, ..compare(reviewer, &old, new, &input.marker)? })
+}
+
+/// Whether the caller can change the key's policy now, and in no request afterwards.
+fn loses_the_policy(reviewer: &Reviewer<'_>, versions: [KeyVersion<'_>; 2]) -> bool {
+    let caller = reviewer.principal().and_then(|own| reviewer.own_actor(&own.to_string()).ok());
+    let changes = caller.map(|actor| reviewer.analysis().changes(&actor, versions));
+    changes.iter().flatten().any(|change| {
+        change.after.is_none() && change.actions.iter().any(|it| it == "kms:PutKeyPolicy")
+    })
 }
 
 fn operation(input: &PreviewKeyChange, key: &Key) -> Result<Operation, Fault> {
