@@ -77,6 +77,13 @@ def test_a_grantee_of_another_account_is_listed(own):
     assert rows(own, arn)[user.arn]["Rights"][0]["Actions"] == ["kms:Encrypt"]
 
 
+def test_the_check_takes_a_printed_policy_and_tells_a_mistake_from_new_access(own, tmp_path):
+    shell, arn = Shell(own, tmp_path), create(own)
+    printed = shell.output("key", "get-policy", arn, "--output=json")
+    done = [shell.run("key", "check-policy", arn, "-", stdin=text) for text in (printed, b"{")]
+    assert [one.returncode for one in done] == [0, 2]
+
+
 def test_the_check_fails_if_a_user_gains_every_tenant(own, check):
     prod, managing = equals("kms:EncryptionContext:env", "prod"), statement(Action="kms:*Policy")
     user = new_user(

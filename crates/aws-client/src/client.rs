@@ -13,7 +13,13 @@ use serde_json::Value;
 
 use crate::credentials::Credentials;
 use crate::sts;
-use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
+use crate::transport::{
+    MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, may_be_done, send,
+};
+
+#[derive(Debug, thiserror::Error)]
+#[error("the outcome of {0} is unknown; check before you repeat it")]
+pub struct OutcomeUnknown(&'static str);
 
 /// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
 #[derive(Clone)]
@@ -41,6 +47,14 @@ impl Client {
     /// Calls a KMS operation on a new connection.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         self.call_service("kms", &format!("TrentService.{operation}"), input).await
+    }
+
+    /// Like [`Self::call`], for a change. Its error is [`OutcomeUnknown`] if it may have been made.
+    pub async fn change(&self, operation: &'static str, input: &Value) -> Result<Value> {
+        self.call(operation, input).await.map_err(|error| match may_be_done(&error) {
+            true => error.context(OutcomeUnknown(operation)),
+            false => error,
+        })
     }
 
     /// Calls a service that speaks AWS JSON. `target` is the whole `x-amz-target`.

@@ -11,6 +11,6 @@ mod shared_files;
 pub mod sts;
 pub mod transport;
 
-pub use client::{Client, now, signed_post};
+pub use client::{Client, OutcomeUnknown, now, signed_post};
 pub use credentials::Credentials;
-pub use transport::{ServiceError, error_code, json_string_field};
+pub use transport::{ServiceError, error_code, json_string_field, may_be_done};

@@ -39,6 +39,17 @@ pub fn error_code(error: &anyhow::Error) -> Option<&str> {
     error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
 }
 
+/// The failure of a request that the server may have got.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct NoAnswer(String);
+
+/// Whether a change may have been made in spite of this error.
+pub fn may_be_done(error: &anyhow::Error) -> bool {
+    let says_so = |error: &ServiceError| error.message.contains("may have been made");
+    error.is::<NoAnswer>() || error.downcast_ref().is_some_and(says_so)
+}
+
 /// Sends a request to the host of `endpoint`, without retries. The default scheme is plain HTTP.
 pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     let authority = endpoint.authority().context("the endpoint has no host")?;
@@ -57,7 +68,7 @@ pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<R
         response.map_err(|why| RequestError::Response(format!("the answer cannot be read: {why}")))
     };
     let Ok(response) = tokio::time::timeout(TIMEOUT, sending).await else {
-        return Err(anyhow!("no answer from {endpoint} within {TIMEOUT:?}"));
+        return Err(NoAnswer(format!("no answer from {endpoint} within {TIMEOUT:?}")).into());
     };
     response.map_err(|error| explain_error(endpoint, error))
 }
@@ -69,8 +80,8 @@ pub fn explain_error(endpoint: &Uri, error: RequestError) -> anyhow::Error {
         RequestError::Handshake(why) => anyhow!(why).context(format!(
             "TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)"
         )),
-        RequestError::Response(why) if is_https(endpoint) => anyhow!(why),
-        RequestError::Response(why) => anyhow!(why)
+        RequestError::Response(why) if is_https(endpoint) => NoAnswer(why).into(),
+        RequestError::Response(why) => anyhow!(NoAnswer(why))
             .context(format!("call {endpoint}; if the server has a certificate, use https://")),
     }
 }
@@ -113,6 +124,11 @@ pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
 fn read_ca_bundle(path: &Path) -> Result<RootCertStore> {
     let source =
         if std::env::var_os("AWS_CA_BUNDLE").is_some() { "AWS_CA_BUNDLE" } else { "ca_bundle" };
+    read_cas(source, path)
+}
+
+/// Reads a file of CAs. `source` is the setting that names it, for errors.
+pub fn read_cas(source: &str, path: &Path) -> Result<RootCertStore> {
     let failed = || format!("read {source} {}", path.display());
     let mut roots = RootCertStore::empty();
     let text = pem::normalise(&keystead_text_file::read_bytes(path).with_context(failed)?);

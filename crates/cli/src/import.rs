@@ -99,7 +99,7 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
         "ImportType": arguments.import_type,
         "KeyMaterialDescription": arguments.description,
     });
-    let answer = client.call("ImportKeyMaterial", &input).await?;
+    let answer = client.change("ImportKeyMaterial", &input).await?;
     if json {
         output::print_object(true, &answer)
     } else {

@@ -57,7 +57,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_admin_api::client::AdminClientError;
-use keystead_aws_client::ServiceError;
+use keystead_aws_client::{OutcomeUnknown, ServiceError};
 use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
 use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
@@ -163,13 +163,13 @@ enum Command {
 mod exit {
     /// The command failed; the error is on standard error.
     pub const FAILED: u8 = 1;
-    /// `keystead explain`: the action is denied.
+    /// `keystead explain`: the action is denied. `key check-policy`: the policy gives new access.
     pub const DENIED: u8 = 1;
-    /// `keystead explain` failed; the error is on standard error.
-    pub const EXPLAIN_FAILED: u8 = 2;
+    /// One of those two commands failed; the error is on standard error.
+    pub const QUESTION_FAILED: u8 = 2;
     /// KMS, IAM or STS answered with an error.
     pub const REFUSED: u8 = 3;
-    /// An operator's change may have been made, or not.
+    /// A change may have been made, or not.
     pub const OUTCOME_UNKNOWN: u8 = 4;
 }
 
@@ -197,8 +197,9 @@ pub fn run(commit: &'static str) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return report_error(&error, exit::FAILED),
     };
-    let failed = match arguments.command {
-        Command::Explain(_) => exit::EXPLAIN_FAILED,
+    let failed = match &arguments.command {
+        Command::Explain(_) => exit::QUESTION_FAILED,
+        Command::Key(arguments) if arguments.is_check() => exit::QUESTION_FAILED,
         _ => exit::FAILED,
     };
     let result = runtime.block_on(async {
@@ -293,8 +294,13 @@ fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
         "keystead: {}",
         redact::redact_text(&format_with_causes(error))
     );
-    if let Some(AdminClientError::OutcomeUnknown(_)) = error.downcast_ref() {
+    if error.is::<OutcomeUnknown>()
+        || matches!(error.downcast_ref(), Some(AdminClientError::OutcomeUnknown(_)))
+    {
         return exit::OUTCOME_UNKNOWN.into();
+    }
+    if error.is::<key::NewAccess>() {
+        return exit::DENIED.into();
     }
     let refused = error.downcast_ref::<ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_aws_client::{Client, json_string_field};
+use keystead_aws_client::{Client, json_string_field, may_be_done};
 use keystead_console::{AccountAccess, Backend, NewKey};
 use serde_json::json;
 
@@ -69,12 +69,15 @@ pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments)
             Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
         key.rehearse(&backend, &input).await.context("nothing was created")?;
     }
-    let metadata = &client.call("CreateKey", &input).await?["KeyMetadata"];
+    let metadata = &client.change("CreateKey", &input).await?["KeyMetadata"];
     if let Some(alias) = alias {
         let id = json_string_field(metadata, "KeyId");
         let named =
-            client.call("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": id })).await;
-        named.with_context(|| format!("key {id} was created, but not its alias"))?;
+            client.change("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": id })).await;
+        named.map_err(|error| {
+            let alias = if may_be_done(&error) { "and perhaps" } else { "but not" };
+            error.context(format!("key {id} was created, {alias} its alias"))
+        })?;
     }
     output::print_field(json, metadata, "KeyId")
 }

@@ -48,7 +48,7 @@ pub async fn schedule(
     if let Some(days) = window {
         input["PendingWindowInDays"] = days.into();
     }
-    let answer = client.call("ScheduleKeyDeletion", &input).await?;
+    let answer = client.change("ScheduleKeyDeletion", &input).await?;
     if json {
         return output::print_object(true, &answer);
     }

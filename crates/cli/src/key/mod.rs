@@ -19,6 +19,7 @@ use crate::arguments::{AdminKeyArguments, ProfileArguments, parse_pair};
 use crate::audit::usage;
 use crate::output::{self, OutputFormat};
 use crate::{erasure, import, withdraw};
+pub use policy::NewAccess;
 use state::KeyName;
 
 /// Arguments of `keystead key`.
@@ -125,6 +126,12 @@ enum KeyCommand {
     },
 }
 
+impl KeyArguments {
+    pub fn is_check(&self) -> bool {
+        matches!(self.command, KeyCommand::CheckPolicy { .. })
+    }
+}
+
 pub async fn run(arguments: KeyArguments) -> Result<()> {
     arguments.profile.select();
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
@@ -141,7 +148,7 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Rotate(key) => {
             let client = client().await?;
             let input = json!({ "KeyId": key.resolve(&client).await? });
-            output::print_field(json, &client.call("RotateKeyOnDemand", &input).await?, "KeyId")
+            output::print_field(json, &client.change("RotateKeyOnDemand", &input).await?, "KeyId")
         }
         KeyCommand::Disable(key) => state::set_enabled(&client().await?, json, &key, false).await,
         KeyCommand::Enable(key) => state::set_enabled(&client().await?, json, &key, true).await,

@@ -1,5 +1,6 @@
 //! `keystead key get-policy`, `put-policy` and `check-policy`.
 
+use std::fmt;
 use std::io::stdin;
 use std::path::Path;
 
@@ -15,6 +16,16 @@ use super::state::{KeyName, print_done, resolve_alias};
 use crate::input_file::named;
 use crate::output;
 use crate::secret::eprint_line;
+
+/// The verdict of a check that has run to its end.
+#[derive(Debug)]
+pub struct NewAccess(&'static str);
+
+impl fmt::Display for NewAccess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the policy {}", self.0)
+    }
+}
 
 pub(super) async fn get(client: &Client, json: bool, key: &KeyName) -> Result<()> {
     let input = json!({ "KeyId": key.resolve(client).await?, "PolicyName": "default" });
@@ -35,7 +46,7 @@ pub(super) async fn get(client: &Client, json: bool, key: &KeyName) -> Result<()
 pub(super) async fn put(client: &Client, json: bool, key: &str, file: &Path) -> Result<()> {
     let (policy, key) = (read(file)?, resolve_alias(client, key).await?);
     client
-        .call("PutKeyPolicy", &json!({ "KeyId": key, "PolicyName": "default", "Policy": policy }))
+        .change("PutKeyPolicy", &json!({ "KeyId": key, "PolicyName": "default", "Policy": policy }))
         .await?;
     print_done(json, &key, &format!("{key} has the new policy."))
 }
@@ -61,9 +72,9 @@ pub(super) async fn check(
     preview.rows.retain(Row::is_gain);
     print_changes(&preview, json, "The policy gives no new access now.")?;
     let mut gains = preview.rows.iter().flat_map(|row| &row.change.gain);
-    let gives = if gains.any(|gain| gain.example.is_some()) { "gives" } else { "may give" };
-    ensure!(preview.rows.is_empty(), "the policy {gives} new access");
-    ensure!(!is_strict || !preview.may_allow_more_later, "the policy may give new access later");
+    ensure!(gains.all(|gain| gain.example.is_none()), NewAccess("gives new access"));
+    ensure!(preview.rows.is_empty(), NewAccess("may give new access"));
+    ensure!(!is_strict || !preview.may_allow_more_later, NewAccess("may give new access later"));
     Ok(())
 }
 
@@ -121,14 +132,19 @@ fn describe(row: &Row, json: bool) -> Value {
         (described["Gain"], described["Loss"]) = (json!(change.gain), json!(change.loss));
         described["AssumedBy"] = json!((!change.lacks_paths).then_some(&change.assumed_by));
     } else {
+        described["Effect"] = row.effect().trim_end_matches(',').into();
         described["Actions"] = row.short_actions().into();
         described["Conditions"] = row.conditions().join("; ").into();
     }
     described
 }
 
+/// Also takes the JSON that `get-policy` and `aws kms get-key-policy` print around a policy.
 pub(super) fn read(file: &Path) -> Result<String> {
     let policy = named(Some(file))
         .map_or_else(|| keystead_text_file::read_from(stdin()), keystead_text_file::read);
-    policy.with_context(|| format!("read {}", file.display()))
+    let policy = policy.with_context(|| format!("read {}", file.display()))?;
+    let printed =
+        serde_json::from_str::<Value>(&policy).ok().filter(|it| it["Statement"].is_null());
+    Ok(printed.and_then(|it| it["Policy"].as_str().map(str::to_owned)).unwrap_or(policy))
 }

@@ -43,13 +43,13 @@ pub(super) async fn set_enabled(
     let (operation, state) =
         if enabled { ("EnableKey", "enabled") } else { ("DisableKey", "disabled") };
     let key = key.resolve(client).await?;
-    client.call(operation, &json!({ "KeyId": key })).await?;
+    client.change(operation, &json!({ "KeyId": key })).await?;
     print_done(json, &key, &format!("{key} is {state}."))
 }
 
 pub(super) async fn cancel_deletion(client: &Client, json: bool, key: &KeyName) -> Result<()> {
     let input = json!({ "KeyId": key.resolve(client).await? });
-    let answer = client.call("CancelKeyDeletion", &input).await?;
+    let answer = client.change("CancelKeyDeletion", &input).await?;
     let key = json_string_field(&answer, "KeyId");
     print_done(
         json,

@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use askama::Template;
-use keystead_aws_client::json_string_field;
+use keystead_aws_client::{json_string_field, may_be_done};
 use keystead_crypto::random;
 use keystead_review_api::{GetKeyDetails, KeyDetails, PreviewKeyChange, action};
 use keystead_types::lower_hex;
@@ -32,6 +32,10 @@ struct Confirmation<'a> {
 }
 
 impl Confirmation<'_> {
+    fn locks_out(&self) -> bool {
+        self.preview.iter().flatten().any(|preview| preview.locks_out)
+    }
+
     /// Returns the policy that the console wrote for key users.
     fn generated_policy(&self) -> Option<&str> {
         self.form.given("users").and(self.change.input["Policy"].as_str())
@@ -107,7 +111,8 @@ pub(super) async fn make(visit: &Visit<'_>) -> Outcome {
             .kms("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": arn }), None)
             .await
     {
-        notice.text = format!("The key {arn} was created, but not its alias: {error:#}");
+        let alias = if may_be_done(&error) { "and perhaps" } else { "but not" };
+        notice.text = format!("The key {arn} was created, {alias} its alias: {error:#}");
     }
     Ok(visit.finish(notice, key_link(arn)))
 }
