@@ -7,7 +7,7 @@ from browsing import HOSTILE
 from node import OTHER_ACCOUNT
 from people import new_user
 from policies import FOREIGN_ROOT, allow, policy, statement
-from sessions import new_role, trust
+from sessions import keys_of, new_role, trust
 
 
 def allow_if(kms, arn, principal, operator, key, value):
@@ -60,6 +60,29 @@ def test_a_removal_shows_who_loses(tab, node, kms, alias, arn, action):
     tab.open("change", id=arn, action=action, name=name)
     assert f"{user.name} user loses Encrypt" in tab.text and "Recent caller" in tab.text
     assert user.client().encrypt(KeyId=alias, Plaintext=b"x")
+    tab.check()
+
+
+def test_a_removal_that_locks_the_caller_out_says_so(tab, kms, arn):
+    tags = [{"TagKey": name, "TagValue": "x"} for name in ("owned", "other")]
+    kms.tag_resource(KeyId=arn, Tags=tags)
+    only_if_owned = statement(Condition={"StringEquals": {"aws:ResourceTag/owned": "x"}})
+    kms.put_key_policy(KeyId=arn, Policy=json.dumps(policy(only_if_owned)))
+    for name in ("other", "owned"):
+        tab.open("change", id=arn, action="untag", name=name)
+        assert f"Remove the tag {name}" in tab.text
+        assert ("would lock you out" in tab.text) == (name == "owned")
+    tab.check()
+    kms.put_key_policy(KeyId=arn, Policy=json.dumps(policy()))
+
+
+def test_a_federated_user_counts_as_its_user(tab, node, alias, arn):
+    user = new_user(node, allow(["kms:Encrypt", "sts:GetFederationToken"]))
+    everything = json.dumps(policy(allow("kms:*")))
+    reply = user.client("sts").get_federation_token(Name="visitor", Policy=everything)
+    node.client(credentials=keys_of(reply)).encrypt(KeyId=arn, Plaintext=b"x")
+    tab.open("key", id=alias)
+    assert "Used it" in tab.row(user.name).inner_text()
     tab.check()
 
 

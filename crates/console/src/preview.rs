@@ -43,6 +43,7 @@ impl Row {
             (Some(before), Some(after), ..) if after.is_empty() && !before.is_empty() => {
                 "gains, without conditions,"
             }
+            (.., Some(_), None) if self.conditions().is_empty() => "gains",
             (.., Some(_), None) => "gains, under wider conditions,",
             _ => "keeps, under other conditions,",
         }
@@ -80,6 +81,11 @@ impl Row {
         self.is_loss()
             && self.last_use.is_some()
             && self.change.actions.iter().any(|action| is_use(action))
+    }
+
+    /// Of such a principal, the trail shows only the use by its whole account.
+    pub fn is_foreign(&self) -> bool {
+        self.change.kind == api::PrincipalKind::Foreign
     }
 
     pub fn opens_to_all(&self) -> bool {

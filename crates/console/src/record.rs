@@ -36,6 +36,10 @@ pub(crate) fn explanation_link(record: &Value, key: Option<&str>) -> Option<Stri
     if record["errorCode"] != "AccessDenied" || record["eventSource"] != "kms.amazonaws.com" {
         return None;
     }
+    // The rights of a federated user depend on its session policy, which no record has.
+    if record["userIdentity"]["type"] == "FederatedUser" {
+        return None;
+    }
     // ReEncrypt has two actions. The message names the one that was denied.
     let named = record["errorMessage"]
         .as_str()

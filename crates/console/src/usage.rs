@@ -25,6 +25,8 @@ pub(crate) struct Usage {
     callers: BTreeMap<String, CallerUse>,
     /// The last use by each session, by its ARN.
     sessions: BTreeMap<String, u64>,
+    /// The last use by the federated users of each user, by that user's ARN.
+    federated: BTreeMap<String, u64>,
     /// Whether some sessions count only for their role.
     has_unnamed_sessions: bool,
     /// The last use by an account that does not own the key.
@@ -124,6 +126,9 @@ impl Usage {
         if caller.principal.starts_with("arn:aws:sts:") {
             self.sessions.entry(caller.principal.clone()).or_insert(time);
         }
+        if caller.principal.contains(":federated-user/") {
+            self.federated.entry(caller.session_of.clone()).or_insert(time);
+        }
         if ![account_of(key_arn), ""].contains(&account_of(&principal)) {
             self.foreign_use.get_or_insert(time);
         }
@@ -182,7 +187,10 @@ impl Usage {
                 self.sessions.iter().filter(|(arn, _)| arn.starts_with(start)).map(|it| *it.1).max()
             }
             PrincipalKind::Session => self.sessions.get(who.name).copied(),
-            _ => self.callers.get(&who.in_trail())?.last_use,
+            _ => {
+                let own = self.callers.get(&who.in_trail()).and_then(|caller| caller.last_use);
+                own.max(self.federated.get(who.name).copied())
+            }
         };
         // Records have whole seconds.
         time.filter(|time| time / 1000 >= who.created / 1000)
