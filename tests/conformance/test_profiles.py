@@ -56,6 +56,7 @@ CASES = {
     "Region as an option": case(P + ROOT, region=OTHER_REGION, AWS_DEFAULT_REGION=REGION),
     "session": case(P + ANN.replace("ann", "session") + "aws_session_token = {session[2]}"),
     "role": case(f"{P}{OF_ANN}duration_seconds = 900", WITH_ANN),
+    "duration with a unit": case(f"{P}{OF_ANN}duration_seconds = 1h", WITH_ANN),
     "role in credentials": case(P, f"{WITH_ANN}[p]\n{OF_ANN}"),
     "role beside keys": case(P + OF_ANN + BOB, WITH_ANN),
     "own source": case(f"{P}{ROLE}source_profile = p", f"[p]\n{ANN}"),

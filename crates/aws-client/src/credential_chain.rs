@@ -118,7 +118,11 @@ impl CredentialChain<'_> {
             ("RoleArn", role.get("role_arn")),
             ("RoleSessionName", role.get("role_session_name").or(Some(DEFAULT_SESSION_NAME))),
             ("ExternalId", role.get("external_id")),
-            ("DurationSeconds", role.get("duration_seconds")),
+            // The `aws` command ignores a duration that is no number.
+            (
+                "DurationSeconds",
+                role.get("duration_seconds").filter(|it| it.parse::<i64>().is_ok()),
+            ),
         ];
         let fields =
             Vec::from_iter(fields.iter().filter_map(|(name, value)| Some((*name, (*value)?))));
