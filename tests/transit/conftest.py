@@ -1,10 +1,13 @@
-"""A development node that serves the transit API."""
+"""A development node and a cluster that serve the transit API, and OpenBao."""
 
 import uuid
 
 import pytest
 from audit_trail import development_node
-from vault_api import Vault
+from cluster import running
+from node import ACCOUNT
+from sign_in import ISSUER, register
+from vault_api import Vault, openbao
 
 
 @pytest.fixture(scope="module")
@@ -22,3 +25,22 @@ def root(node):
 def key(root):
     """The name of a new key for encryption."""
     return root.write(f"keys/{uuid.uuid4()}")["name"]
+
+
+@pytest.fixture
+def bao(tmp_path):
+    with openbao(tmp_path) as vault:
+        yield vault
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    """Three nodes with TLS that log everything, and accept the tokens of `ISSUER`."""
+    (keys := tmp_path_factory.mktemp("issuer") / "jwks.json").write_text(ISSUER.jwks())
+    settings = {
+        "transit": {"account": ACCOUNT, "mounts": ["transit", "other"]},
+        "oidc.issuer": [{"url": ISSUER.url, "jwks_file": str(keys)}],
+    }
+    with running(settings, {"KEYSTEAD_LOG": "trace"}) as cluster:
+        register(cluster.nodes[0])
+        yield cluster

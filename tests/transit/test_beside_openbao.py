@@ -4,9 +4,7 @@ import collections
 import os
 import random
 
-import pytest
-from node import eventually
-from vault_api import Vault, b64, free_port, serving
+from vault_api import b64
 
 REQUESTS = int(os.environ.get("KEYSTEAD_TRANSIT_REQUESTS", "1000"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))
@@ -119,18 +117,8 @@ def shape(value, name=None):
     return value if name in COMPARED else type(value).__name__
 
 
-@pytest.fixture
-def openbao(tmp_path):
-    address = f"127.0.0.1:{(port := free_port())}"
-    options = ["-dev", "-dev-root-token-id=root", f"-dev-listen-address={address}"]
-    with serving(["bao", "server", *options], port, tmp_path):
-        vault = Vault(f"http://{address}", "root")
-        eventually(lambda: vault.status("/sys/mounts/transit", type="transit") == 204, 60, str)
-        yield vault
-
-
-def test_the_replies_are_alike(root, openbao):
-    sides, counts, differences = [Side(openbao), Side(root)], collections.Counter(), {}
+def test_the_replies_are_alike(root, bao):
+    sides, counts, differences = [Side(bao), Side(root)], collections.Counter(), {}
     for seed in range(SEED, SEED + REQUESTS):
         requests = [side.request(random.Random(seed)) for side in sides]
         theirs, ours = (side.vault.send(*it) for side, it in zip(sides, requests, strict=True))

@@ -45,10 +45,28 @@ def serving(command, port, folder):
             process.kill()
 
 
+@contextlib.contextmanager
+def openbao(folder):
+    """Runs OpenBao with a transit engine. Gives a client with its root token."""
+    address = f"127.0.0.1:{(port := free_port())}"
+    options = ["-dev", "-dev-root-token-id=root", f"-dev-listen-address={address}"]
+    with serving(["bao", "server", *options], port, folder):
+        vault = Vault(f"http://{address}", "root")
+        eventually(lambda: vault.status("/sys/mounts/transit", type="transit") == 204, 60, str)
+        yield vault
+
+
+def migrate(source, shell, *arguments):
+    """Runs `keystead migrate` with these variables for Keystead."""
+    command = [binary(), "migrate", f"--from={source.address}", "--from-transit=transit"]
+    shell = shell | {"VAULT_TOKEN": source.token}
+    return subprocess.run([*command, *arguments], env=shell, capture_output=True, text=True)
+
+
 class Vault:
-    def __init__(self, address, token, authority=None):
+    def __init__(self, address, token, authority=None, **tls):
         self.address, self.token = address, token
-        self.pool = urllib3.PoolManager(ca_certs=authority, retries=False, timeout=60)
+        self.pool = urllib3.PoolManager(ca_certs=authority, retries=False, timeout=60, **tls)
 
     def send(self, method, path, body=None, **headers):
         """Returns the status and the JSON of the reply. A path with a slash first is below /v1."""

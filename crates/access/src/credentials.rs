@@ -17,7 +17,7 @@ pub(crate) const LENIENT_HINT: &str =
 pub enum Credentials {
     /// AWS Signature Version 4, with the request that it signs.
     Signature(Box<ReceivedRequest>),
-    /// An access key and its secret in clear, which only development nodes accept.
+    /// An access key and its secret in clear, for a development node or to sign in to transit.
     AccessKey { id: String, secret: Zeroizing<String> },
     /// An access key and a proof of its secret, which only the transit API accepts.
     LastingToken { id: String, proof: Zeroizing<String> },

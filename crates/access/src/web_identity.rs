@@ -100,6 +100,12 @@ impl<'a> WebIdentity<'a> {
         Ok(Self { provider, claims, audience })
     }
 
+    /// Returns the session name that the token claims, or else one for its subject.
+    pub fn session_name(&self) -> String {
+        let claimed = self.claims.session_claims().ok().and_then(|claims| claims.session_name);
+        claimed.unwrap_or_else(|| session_name(&self.claims.subject))
+    }
+
     /// Refuses another session name than the token's, so that people cannot choose theirs.
     pub fn check_session_name(&self, requested: Option<&str>) -> Result<(), Fault> {
         let claims = self.claims.session_claims().map_err(messages::invalid_identity_token)?;

@@ -7,3 +7,5 @@ mod query_call;
 pub mod service;
 mod sts;
 mod unsupported;
+
+pub use sts::CERTIFICATE_SESSION_SECONDS;

@@ -48,6 +48,17 @@ pub static STS: Service = Service {
     find_unsupported: unsupported::sts_handler,
 };
 
+/// The operations of STS with which callers of another protocol sign in. No request of AWS's
+/// protocols reaches this service.
+pub static SIGN_IN: Service = Service {
+    signing_name: "sts",
+    event_source: "sts.amazonaws.com",
+    namespace: STS_NAMESPACE,
+    signed_actions: sts::SIGN_IN_OPERATIONS,
+    unsigned_actions: sts::UNSIGNED_SIGN_IN_OPERATIONS,
+    find_unsupported: |_| None,
+};
+
 static IAM: Service = Service {
     signing_name: "iam",
     event_source: "iam.amazonaws.com",

@@ -53,7 +53,7 @@ pub(crate) async fn run<O: ItemOperation>(
         Some(status @ 200..600) if failed < results.len() => status as u16,
         _ => 400,
     };
-    Ok(Output(status, json!({ "batch_results": results })))
+    Ok(Output::Data(status, json!({ "batch_results": results })))
 }
 
 async fn run_items(

@@ -12,6 +12,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{AuditTrail, Event};
 use keystead_kms::operations::Operation;
 use keystead_kms::{Input, Kms};
+use keystead_net::client_certificate::CertIdentity;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
 use keystead_state::{Key, View};
@@ -32,20 +33,24 @@ pub struct Services<'a> {
     pub region: &'a RegionServer,
     pub audit: &'a AuditTrail,
     pub mounts: &'a Mounts,
+    /// The identity in the client certificate of the connection. Only a login uses it.
+    pub certificate: Option<&'a CertIdentity>,
     /// Takes so many bytes more from the node's memory for requests.
     pub reserve: &'a (dyn Fn(usize) -> Result<(), Error> + Sync),
 }
 
-/// The status of a reply, and its member `data`.
-pub(crate) struct Output(pub u16, pub Value);
-
-impl Output {
-    pub const NONE: Self = Self(204, Value::Null);
+pub(crate) enum Output {
+    /// A reply without a body.
+    None,
+    /// The status of a reply, and its member `data`.
+    Data(u16, Value),
+    /// The member `auth` of a reply.
+    Auth(Value),
 }
 
 impl From<Value> for Output {
     fn from(data: Value) -> Self {
-        Self(200, data)
+        Self::Data(200, data)
     }
 }
 
@@ -77,8 +82,17 @@ impl<'a> Call<'a> {
     }
 
     /// Returns a context with new ids.
-    pub fn next_context(&self) -> Result<Box<RequestContext>, Error> {
+    fn next_context(&self) -> Result<Box<RequestContext>, Error> {
         self.context.for_next_item(RequestTrace::start(None)).map(Box::new)
+    }
+
+    /// Returns a context that the caller can change, for a call that writes an audit record.
+    pub fn context_for_record(&self) -> Result<Box<RequestContext>, Error> {
+        let mut context = self.next_context()?;
+        if !self.has_record.swap(true, Ordering::Relaxed) {
+            context.request_id = self.context.request_id;
+        }
+        Ok(context)
     }
 
     fn context_unless_first(&self) -> Result<Option<Box<RequestContext>>, Error> {
@@ -94,10 +108,15 @@ impl<'a> Call<'a> {
         Box::pin(self.services.kms.invoke::<O>(context, input.into())).await.result
     }
 
+    /// Returns a View that has every acknowledged change.
+    pub async fn latest_view(&self) -> Result<Arc<View>, Error> {
+        self.services.region.barrier(Instant::now() + BARRIER_TIMEOUT).await
+    }
+
     /// Returns a key without a check of the caller. It may choose the parameters of a call, and
     /// nothing of it may show before that call is authorised.
     pub async fn peek(&self, name: &KeyName<'_>) -> Result<Option<Arc<Key>>, Fault> {
-        let view = self.services.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
+        let view = self.latest_view().await?;
         let alias = view.alias(self.services.mounts.account, &name.alias);
         Ok(alias.and_then(|alias| view.key(&alias.target)).cloned())
     }
@@ -117,6 +136,17 @@ impl<'a> Call<'a> {
             Err(error) if error.code() != ErrorCode::ValidationException => error.into(),
             _ => fault,
         }
+    }
+
+    /// Records a login that failed before its call of STS. Its sender needs no token to see why.
+    pub async fn refuse_login(&self, fault: Fault) -> Fault {
+        if !self.has_record.load(Ordering::Relaxed) {
+            let (Services { region, audit, .. }, context) = (self.services, self.context);
+            let error = Error::new(ErrorCode::ValidationException, fault.message.clone());
+            let event = context.audit_event(EVENT_SOURCE, "Login", region.name());
+            Box::pin(pipeline::reject(audit, context, event, error)).await;
+        }
+        fault
     }
 
     async fn record(&self, name: &'static str, error: Option<Error>) -> Result<Caller, Error> {

@@ -12,6 +12,7 @@ mod macs;
 mod mounts;
 mod random;
 mod routes;
+mod sign_in;
 mod signatures;
 mod status;
 mod tokens;

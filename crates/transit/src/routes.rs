@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use keystead_access::context::RequestContext;
 use keystead_api::Error;
+use keystead_types::RequestId;
 use serde_json::{Value, json};
 
 use crate::call::{Call, Output, Services};
@@ -12,13 +13,13 @@ use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::macs::Hmac;
 use crate::signatures::{Sign, Verify};
-use crate::{batch, keys, random, tokens};
+use crate::{batch, keys, random, sign_in, tokens};
 
 pub const PATH_PREFIX: &str = "/v1/";
 const PROTOCOL: &str = "transit";
 /// To ignore one of these would send a secret in clear, or use another tenant's key.
 const REFUSED_HEADERS: [&str; 2] = ["x-vault-wrap-ttl", "x-vault-namespace"];
-const MAX_SEGMENTS: usize = 6;
+const MAX_SEGMENTS: usize = 8;
 
 pub struct Reply {
     pub status: u16,
@@ -29,6 +30,19 @@ pub struct Reply {
 impl Reply {
     pub(crate) fn new(status: u16, body: &Value) -> Self {
         Self { status, body: serde_json::to_vec(body).unwrap_or_default().into() }
+    }
+
+    fn of_output(id: RequestId, output: Output, warning: Option<String>) -> Self {
+        let (status, data, auth) = match output {
+            Output::None => return Self { status: 204, body: Bytes::new() },
+            Output::Data(status, data) => (status, data, Value::Null),
+            Output::Auth(auth) => (200, Value::Null, auth),
+        };
+        let warnings = json!(warning.map(|text| [text]));
+        let body = format!(
+            r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":{warnings},"auth":{auth}}}"#
+        );
+        Self { status, body: body.into() }
     }
 
     fn of_fault(Fault { status, message, .. }: Fault) -> Self {
@@ -62,23 +76,30 @@ pub async fn serve(
 ) -> Reply {
     // A request can make several changes, so it cannot be the retry of one.
     (context.protocol, context.invocation) = (Some(PROTOCOL), None);
-    context.credentials = tokens::credentials(&head.headers);
+    let path = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
+    let path = Vec::from_iter(path.trim_end_matches('/').splitn(MAX_SEGMENTS, '/'));
+    let (token, is_login) = (tokens::of_request(&head.headers), sign_in::is_login(&path));
+    if !is_login {
+        context.credentials = tokens::credentials(token);
+    }
     let call = Call::new(services, context);
     let answer = async {
         let (verb, mut fields) = read(services, head, &body?)?;
-        let path = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
-        let path = Vec::from_iter(path.trim_end_matches('/').splitn(MAX_SEGMENTS, '/'));
-        Ok((route(&call, verb, &path, &mut fields).await?, fields.warning()))
+        let output = match path[..] {
+            _ if is_login && verb == Verb::Write => {
+                Box::pin(sign_in::log_in(&call, &mut fields)).await
+            }
+            _ if is_login => Err(wrong_method()),
+            ["auth", "token", route] => {
+                Box::pin(tokens::serve(&call, route, token, &mut fields)).await
+            }
+            _ => route(&call, verb, &path, &mut fields).await,
+        };
+        Ok((output?, fields.warning()))
     };
     match answer.await {
-        Ok((Output(status, Value::Null), _)) => Reply { status, body: Bytes::new() },
-        Ok((Output(status, data), warning)) => {
-            let (id, warnings) = (context.request_id, json!(warning.map(|text| [text])));
-            let body = format!(
-                r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":{warnings},"auth":null}}"#
-            );
-            Reply { status, body: body.into() }
-        }
+        Ok((output, warning)) => Reply::of_output(context.request_id, output, warning),
+        Err(fault) if is_login => Reply::of_fault(call.refuse_login(fault).await),
         Err(fault) => Reply::of_fault(call.refuse(fault).await),
     }
 }
@@ -113,11 +134,6 @@ async fn route(
 ) -> Result<Output, Fault> {
     let is_mount = |name: &str| call.services.mounts.names.iter().any(|mount| mount == name);
     match *path {
-        ["auth", "token", "lookup-self"] => tokens::look_up(call).await,
-        ["auth", "token", "renew-self"] => Err(Fault::invalid("lease is not renewable")),
-        ["auth", "token", "revoke-self"] => Err(Fault::invalid(
-            "a token cannot revoke itself: deactivate its access key, or revoke its sessions",
-        )),
         [mount, ..] if !is_mount(mount) => Err(unknown_path()),
         [_, "export" | "byok-export" | "backup" | "restore", ..] => {
             Err(Fault::invalid(format!("this route is not supported: {}", keys::NEVER_EXPORTED)))

@@ -20,6 +20,25 @@ pub(super) fn handle<'a>(
     call: &'a UnsignedCall<'a>,
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
+    run(call, event, |_| None)
+}
+
+/// For a protocol whose requests cannot name the session. The token names it.
+pub(super) fn handle_unnamed<'a>(
+    call: &'a UnsignedCall<'a>,
+    event: &'a mut Event,
+) -> BoxFuture<'a, AttemptResult> {
+    run(call, event, |identity| Some(identity.session_name()))
+}
+
+/// Returns the name of a session whose request has none.
+type DefaultName = fn(&WebIdentity<'_>) -> Option<String>;
+
+fn run<'a>(
+    call: &'a UnsignedCall<'a>,
+    event: &'a mut Event,
+    default_name: DefaultName,
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.params)?;
         // SDKs send a token file's trailing newline as part of the token.
@@ -29,14 +48,15 @@ pub(super) fn handle<'a>(
             ..input.clone()
         }));
         call.region.settings.issuers.wait_for_key(input.web_identity_token()).await;
-        let output = respond(call, &input, event)?;
+        let output = respond(call, input, default_name, event)?;
         Ok(call.format.encode_reply(OPERATION, STS_NAMESPACE, call.request_id, &output))
     })
 }
 
 fn respond(
     call: &UnsignedCall<'_>,
-    input: &sts::AssumeRoleWithWebIdentityRequest,
+    mut input: sts::AssumeRoleWithWebIdentityRequest,
+    default_name: DefaultName,
     event: &mut Event,
 ) -> Result<sts::AssumeRoleWithWebIdentityResponse, Fault> {
     let invalid = || messages::invalid_role_arn(input.role_arn());
@@ -56,8 +76,9 @@ fn respond(
     // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
     call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
+    input.role_session_name = input.role_session_name.take().or_else(|| default_name(&identity));
     identity.check_session_name(input.role_session_name.as_deref())?;
-    let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
+    let (session, principal) = identity.assume_role(&at, &input, &arn, |why| {
         event.additional_data_mut().keystead_decision = Some(why.to_string())
     })?;
     event.add_role(arn.account, &arn);

@@ -2,6 +2,7 @@
 
 mod assume_role;
 mod assume_role_with_web_identity;
+mod certificate_credentials;
 mod get_federation_token;
 mod get_forward_access_token;
 mod get_session_token;
@@ -23,6 +24,8 @@ use keystead_types::{AccountId, UnixMillis};
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};
 use crate::unsupported;
 
+pub use certificate_credentials::CERTIFICATE_SESSION_SECONDS;
+
 /// The handlers of the operations that require a signature, by operation name.
 pub const OPERATIONS: &[(&str, Handler)] = &[
     ("AssumeRole", handle::<sts::AssumeRoleRequest>),
@@ -39,6 +42,16 @@ pub const UNSIGNED_OPERATIONS: &[(&str, UnsignedHandler)] = &[
     (assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle),
     (SAML_OPERATION, unsupported::assume_role_with_saml),
 ];
+
+/// The handlers of [`SIGN_IN`](crate::service::SIGN_IN), for an access key or a certificate.
+pub const SIGN_IN_OPERATIONS: &[(&str, Handler)] = &[
+    (certificate_credentials::OPERATION, certificate_credentials::handle),
+    ("GetSessionToken", handle::<sts::GetSessionTokenRequest>),
+];
+
+/// The handler of [`SIGN_IN`](crate::service::SIGN_IN) for the token of an OIDC provider.
+pub const UNSIGNED_SIGN_IN_OPERATIONS: &[(&str, UnsignedHandler)] =
+    &[(assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle_unnamed)];
 
 const SAML_OPERATION: &str = "AssumeRoleWithSAML";
 

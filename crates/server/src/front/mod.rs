@@ -227,7 +227,9 @@ impl Frontend {
             (Route::Grpc, Ok(context)) => grpc::serve(self, request, context, info).await,
             (Route::Grpc, Err(error)) => grpc_status::error_to_status(error, None).into_http(),
             (Route::Query, Ok(context)) => Box::pin(query::serve(self, request, context)).await,
-            (Route::Transit, Ok(context)) => Box::pin(transit::serve(self, request, context)).await,
+            (Route::Transit, Ok(context)) => {
+                Box::pin(transit::serve(self, request, context, info)).await
+            }
             (_, Ok(context)) => json::serve(self, request, context).await,
             (_, Err(error)) => json::error_response(error, None),
         }

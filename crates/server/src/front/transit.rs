@@ -7,7 +7,7 @@ use keystead_transit::{Reply, Services};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::request::HttpRequest;
+use super::request::{ConnectionInfo, HttpRequest};
 use super::response::{add_common_headers, full_response};
 use super::{Frontend, body_error};
 
@@ -18,6 +18,7 @@ pub(super) async fn serve(
     front: &Frontend,
     HttpRequest { received, body, memory }: HttpRequest,
     context: &mut RequestContext,
+    info: &ConnectionInfo,
 ) -> Response<Body> {
     let (Some(mounts), Some(served)) = (&front.options.transit, front.regions.default()) else {
         return response(messages::internal().into(), None);
@@ -31,7 +32,8 @@ pub(super) async fn serve(
         None => Ok(()),
     };
     let (kms, region, audit) = (&served.kms, &*served.server, &*served.audit);
-    let services = Services { kms, region, audit, mounts, reserve: &reserve };
+    let certificate = info.cert_identity.as_ref();
+    let services = Services { kms, region, audit, mounts, certificate, reserve: &reserve };
     let reply = keystead_transit::serve(services, &received.head, body, context).await;
     response(reply, Some(context.request_id))
 }

@@ -30,7 +30,7 @@ pub(crate) async fn create(
 ) -> Result<Output, Fault> {
     let (input, rotation_days) = new_key(fields)?;
     require_owner(call).await?;
-    let mut context = call.next_context()?;
+    let mut context = call.context_for_record()?;
     context.new_alias = Some(name.alias.clone());
     let key = match Box::pin(call.services.kms.invoke::<CreateKey>(&context, input)).await.result {
         Err(error) if error.code() == ErrorCode::AlreadyExistsException => {
@@ -91,7 +91,7 @@ pub(crate) async fn configure(
         };
         call.invoke::<TagResource>(input).await.map_err(failed)?;
     }
-    Ok(Output::NONE)
+    Ok(Output::None)
 }
 
 /// Frees the name at once. The key is destroyed after the usual waiting period.
@@ -110,7 +110,7 @@ pub(crate) async fn delete(call: &Call<'_>, name: KeyName<'_>) -> Result<Output,
     }
     let input = kms::DeleteAliasRequest { alias_name: Some(name.alias.to_string()) };
     call.invoke::<DeleteAlias>(input).await.map_err(after("the deletion is scheduled"))?;
-    Ok(Output::NONE)
+    Ok(Output::None)
 }
 
 /// Names the part of a request that took effect before an error.

@@ -1,0 +1,139 @@
+//! The routes `auth/METHOD/login`, which give sessions of STS as tokens.
+//!
+//! Vault's operators choose the path of each method, so the parameters select the method here.
+
+use keystead_access::credentials::Credentials;
+use keystead_access::token_proof;
+use keystead_api::messages;
+use keystead_api::query::{self, FaultCode, Params, ResponseFormat};
+use keystead_iam::CERTIFICATE_SESSION_SECONDS;
+use keystead_iam::service::SIGN_IN;
+use keystead_net::client_certificate::CertIdentity;
+use keystead_net::workloads;
+use keystead_types::{IamArn, RootOrUserArn};
+use serde_json::Value;
+
+use crate::call::{Call, Output};
+use crate::fault::Fault;
+use crate::fields::Fields;
+use crate::tokens;
+
+const ACCESS_KEY_SESSION_SECONDS: u64 = 3600;
+
+/// A call of STS.
+struct Login {
+    action: &'static str,
+    parameters: Vec<(&'static str, String)>,
+    credentials: Option<Credentials>,
+}
+
+pub(crate) fn is_login(path: &[&str]) -> bool {
+    matches!(path, ["auth", _, .., "login"])
+}
+
+pub(crate) async fn log_in(call: &Call<'_>, fields: &mut Fields) -> Result<Output, Fault> {
+    let login = match (fields.word("jwt")?, fields.word("role_id")?, call.services.certificate) {
+        (Some(token), None, _) => with_token(call, token, fields).await?,
+        (None, Some(id), _) => with_access_key(&id, fields)?,
+        (None, None, Some(certificate)) => with_certificate(call, certificate, fields)?,
+        _ => {
+            return Err(Fault::invalid(
+                "a login needs either jwt and role, or role_id and secret_id, or a client certificate",
+            ));
+        }
+    };
+    let reply = invoke(call, login).await?;
+    let text = |name| reply["Credentials"][name].as_str().ok_or_else(messages::internal);
+    let (session_token, secret) = (text("SessionToken")?, text("SecretAccessKey")?);
+    tokens::describe_new(call, &token_proof::bearer_token(session_token, secret), session_token)
+}
+
+/// The methods JWT and Kubernetes.
+async fn with_token(call: &Call<'_>, token: String, fields: &mut Fields) -> Result<Login, Fault> {
+    let role = fields.word("role")?.ok_or_else(|| Fault::invalid("missing role"))?;
+    let parameters = vec![("RoleArn", role_arn(call, role).await?), ("WebIdentityToken", token)];
+    Ok(Login { action: "AssumeRoleWithWebIdentity", parameters, credentials: None })
+}
+
+/// A name stands for a role in the account of the mounts, whatever its path is.
+async fn role_arn(call: &Call<'_>, role: String) -> Result<String, Fault> {
+    if role.starts_with("arn:") {
+        return Ok(role);
+    }
+    let invalid = |_| Fault::invalid("role must be the name or the ARN of an IAM role");
+    let (name, account) = (role.parse().map_err(invalid)?, call.services.mounts.account);
+    Ok(match call.latest_view().await?.role_named(account, &name) {
+        Some(known) => known.arn().to_string(),
+        // STS denies a missing role like any other.
+        None => format!("arn:aws:iam::{account}:role/{role}"),
+    })
+}
+
+/// The method AppRole.
+fn with_access_key(id: &str, fields: &mut Fields) -> Result<Login, Fault> {
+    let secret = fields.word("secret_id")?.ok_or_else(|| Fault::invalid("missing secret_id"))?;
+    // Clients read both from files, which may end with a line end.
+    let (id, secret) = (id.trim().to_owned(), secret.trim().to_owned().into());
+    Ok(of_user(Credentials::AccessKey { id, secret }, ACCESS_KEY_SESSION_SECONDS))
+}
+
+/// The method cert.
+fn with_certificate(
+    call: &Call<'_>,
+    certificate: &CertIdentity,
+    fields: &mut Fields,
+) -> Result<Login, Fault> {
+    let role_name = |role: &IamArn| role.role_name().map(ToString::to_string);
+    let own_name = match certificate {
+        CertIdentity::Principal(RootOrUserArn::Root(_)) => Some("root".to_owned()),
+        CertIdentity::Principal(RootOrUserArn::User(user)) => {
+            user.user_name().map(ToString::to_string)
+        }
+        CertIdentity::Role(named) => role_name(&named.role),
+        CertIdentity::Workload { id, .. } => {
+            workloads::find_role(&call.services.region.settings.workloads, id).and_then(role_name)
+        }
+    };
+    if let Some((asked, own)) = fields.word("name")?.zip(own_name)
+        && !asked.eq_ignore_ascii_case(&own)
+    {
+        return Err(Fault::invalid(format!("name must be {own}: the certificate is for no other")));
+    }
+    let credentials = Credentials::Certificate(certificate.clone());
+    Ok(match certificate {
+        CertIdentity::Principal(_) => of_user(credentials, CERTIFICATE_SESSION_SECONDS),
+        _ => Login { action: "AssumeRole", parameters: Vec::new(), credentials: Some(credentials) },
+    })
+}
+
+fn of_user(credentials: Credentials, seconds: u64) -> Login {
+    let parameters = vec![("DurationSeconds", seconds.to_string())];
+    Login { action: "GetSessionToken", parameters, credentials: Some(credentials) }
+}
+
+/// Returns the result of the action.
+async fn invoke(call: &Call<'_>, login: Login) -> Result<Value, Fault> {
+    let (Login { action, parameters, credentials }, mut form) = (login, Params::default());
+    form.set("Action", action);
+    parameters.iter().for_each(|(name, value)| form.set(name, value));
+    let mut context = call.context_for_record()?;
+    if let Some(credentials) = credentials {
+        context.credentials = credentials;
+    }
+    let (region, audit) = (call.services.region, call.services.audit);
+    let reply = SIGN_IN.invoke(region, audit, &context, Ok(form), ResponseFormat::Json);
+    let reply = Box::pin(reply).await.map_err(|fault| refusal(&fault))?;
+    let mut reply: Value = serde_json::from_str(&reply).map_err(|_| messages::internal())?;
+    Ok(reply[format!("{action}Response")][format!("{action}Result")].take())
+}
+
+fn refusal(fault: &query::Fault) -> Fault {
+    let status = match fault.code() {
+        FaultCode::Throttling => 429,
+        // Vault's clients try again only after such a status.
+        FaultCode::IDPCommunicationError => 503,
+        _ if fault.http_status() >= 500 => fault.http_status(),
+        _ => 400,
+    };
+    Fault::new(status, format!("the login failed: {}", fault.message()))
+}
