@@ -1,6 +1,6 @@
 //! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA signatures over
-//! a precomputed message representative (mu), SHAKE256, ML-KEM keys from a seed, and the service
-//! indicator of the FIPS module.
+//! a precomputed message representative (mu), SHAKE256, ML-KEM keys from a seed, XChaCha20, and the
+//! service indicator of the FIPS module.
 #![allow(unsafe_code)]
 
 use std::fmt;
@@ -23,6 +23,56 @@ use crate::error::CryptoError;
 use crate::ml_kem::{Parameters, SEED_LEN};
 
 pub(crate) const ED25519_SIGNATURE_LEN: usize = 64;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Aead {
+    Aes128Gcm,
+    Aes256Gcm,
+    /// With Poly1305, like the next one.
+    ChaCha20,
+    XChaCha20,
+}
+
+/// Decrypts a ciphertext that ends with its tag. Returns `None` for every failure.
+pub(crate) fn aead_open(
+    aead: Aead,
+    key: &[u8],
+    nonce: &[u8],
+    associated_data: &[u8],
+    sealed: &[u8],
+) -> Option<Zeroizing<Vec<u8>>> {
+    /// Selects the full length of the tag.
+    const DEFAULT_TAG_LEN: usize = 0;
+    let (mut plaintext, mut written) = (Zeroizing::new(vec![0; sealed.len()]), 0);
+    // SAFETY: each pointer comes with the length of its slice, and only `plaintext` is written.
+    // AWS-LC checks the lengths of the key and the nonce. The context is freed, and so erased, once.
+    let is_authentic = unsafe {
+        let algorithm = match aead {
+            Aead::Aes128Gcm => sys::EVP_aead_aes_128_gcm(),
+            Aead::Aes256Gcm => sys::EVP_aead_aes_256_gcm(),
+            Aead::ChaCha20 => sys::EVP_aead_chacha20_poly1305(),
+            Aead::XChaCha20 => sys::EVP_aead_xchacha20_poly1305(),
+        };
+        let context = sys::EVP_AEAD_CTX_new(algorithm, key.as_ptr(), key.len(), DEFAULT_TAG_LEN);
+        let context = NonNull::new(context)?.as_ptr();
+        let result = sys::EVP_AEAD_CTX_open(
+            context,
+            plaintext.as_mut_ptr(),
+            &raw mut written,
+            plaintext.len(),
+            nonce.as_ptr(),
+            nonce.len(),
+            sealed.as_ptr(),
+            sealed.len(),
+            associated_data.as_ptr(),
+            associated_data.len(),
+        );
+        sys::EVP_AEAD_CTX_free(context);
+        result == 1
+    };
+    plaintext.truncate(written);
+    is_authentic.then_some(plaintext)
+}
 
 /// A key parsed by AWS-LC, which erases the key's memory when it is freed.
 pub(crate) struct Pkey(NonNull<EVP_PKEY>);

@@ -39,6 +39,7 @@ mod sample;
 pub mod seal;
 mod secret;
 pub mod spec;
+pub mod vault;
 pub mod wrap;
 
 pub use error::{CryptoError, DecryptError, OperationError};

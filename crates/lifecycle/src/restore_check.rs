@@ -52,7 +52,7 @@ pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u
 fn take_samples(region: &RegionServer, view: &View) -> Result<Vec<Sample>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
-        if let Some(material) = key.materials.iter().rfind(|one| one.is_present()) {
+        if let Some(material) = key.own_materials().rfind(|one| one.is_present()) {
             chosen.entry(key.spec).or_insert((key, material));
         }
     }

@@ -80,6 +80,8 @@ pub mod limits {
     pub const GRANTS_PER_KEY: usize = 50_000;
     /// The maximum number of on-demand rotations per key.
     pub const MAX_ON_DEMAND_ROTATIONS: usize = 25;
+    /// The maximum number of versions from Vault per key.
+    pub const VAULT_VERSIONS_PER_KEY: usize = 1000;
     pub const TAGS_PER_KEY: usize = 50;
     /// The maximum number of last-use records of keys in one `RecordKeyUses` command.
     pub const KEY_USES_PER_COMMAND: usize = 2_000;

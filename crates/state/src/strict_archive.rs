@@ -51,7 +51,7 @@ impl StrictArchive {
     pub fn material_for_encryption<'k>(&self, key: &'k Key) -> Option<&'k Material> {
         let is_earlier =
             |one: &&Material| one.state == MaterialState::NonCurrent && one.is_present();
-        let earlier = key.materials.iter().rev().filter(is_earlier);
+        let earlier = key.own_materials().rev().filter(is_earlier);
         key.current_material().into_iter().chain(earlier).find(|one| !self.withholds(key, one))
     }
 }

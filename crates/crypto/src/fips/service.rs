@@ -28,6 +28,8 @@ pub enum Service {
     Secp256k1,
     Sha2,
     Shamir,
+    /// The decryption of Vault's ciphertexts, which may need ChaCha20 or HKDF without a salt.
+    Vault,
 }
 
 #[derive(Debug, Clone, Copy, thiserror::Error)]
@@ -35,7 +37,7 @@ pub enum Service {
 pub struct NotApproved(pub Service);
 
 impl Service {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::AesCbc,
         Self::AesGcm,
         Self::AesKwp,
@@ -57,6 +59,7 @@ impl Service {
         Self::Secp256k1,
         Self::Sha2,
         Self::Shamir,
+        Self::Vault,
     ];
 
     /// Returns the service that generates key material of `spec`.
@@ -96,6 +99,7 @@ impl Service {
                 | Self::RsaOaep
                 | Self::Secp256k1
                 | Self::Shamir
+                | Self::Vault
         )
     }
 
@@ -129,6 +133,7 @@ impl Service {
             Self::Secp256k1 => "secp256k1",
             Self::Sha2 => "SHA-2",
             Self::Shamir => "Shamir",
+            Self::Vault => "Vault",
         }
     }
 
@@ -141,6 +146,7 @@ impl Service {
             Self::RsaOaep => "RSA encryption, also for imports and for a Recipient",
             Self::Secp256k1 => "the curve of ECC_SECG_P256K1",
             Self::Shamir => "a seal of shares",
+            Self::Vault => "a ciphertext that Vault or OpenBao wrote",
             _ => "with this key or input",
         };
         format!("{} ({what})", self.name())

@@ -11,6 +11,7 @@ use crate::error::DecryptError;
 use crate::memory::LockedBytes;
 use crate::public_key::PublicKey;
 use crate::secret::Key32;
+use crate::vault::VaultKey;
 use crate::{ber, digest, kbkdf};
 
 pub use self::binding::MaterialBinding;
@@ -33,6 +34,8 @@ pub enum KeyMaterial {
     Ed25519(Ed25519Key),
     MlDsa(MlDsaKey),
     MlKem(MlKemKey),
+    /// An earlier version of a `SYMMETRIC_DEFAULT` key that came from Vault.
+    Vault(VaultKey),
 }
 
 /// The type tags that begin encoded key material. Never change or reuse a value.
@@ -44,6 +47,7 @@ mod kind {
     pub(super) const ED25519: u8 = 5;
     pub(super) const ML_DSA: u8 = 6;
     pub(super) const ML_KEM: u8 = 7;
+    pub(super) const VAULT: u8 = 8;
 }
 
 impl KeyMaterial {
@@ -118,7 +122,8 @@ impl KeyMaterial {
     /// Decodes the output of [`encode`](Self::encode), which must be key material of `spec`.
     pub fn decode(spec: KeySpec, bytes: &[u8]) -> Result<Self, DecryptError> {
         let (&kind, secret) = bytes.split_first().ok_or(DecryptError)?;
-        if kind_of(spec) != Ok(kind) {
+        let usual_kind = if kind == kind::VAULT { kind::SYMMETRIC } else { kind };
+        if kind_of(spec) != Ok(usual_kind) {
             return Err(DecryptError);
         }
         Self::from_secret(spec, kind, secret).map_err(|_| DecryptError)
@@ -126,7 +131,7 @@ impl KeyMaterial {
 
     pub fn spec(&self) -> KeySpec {
         match self {
-            Self::Symmetric(_) => KeySpec::SymmetricDefault,
+            Self::Symmetric(_) | Self::Vault(_) => KeySpec::SymmetricDefault,
             Self::Hmac(key) => key.spec(),
             Self::Rsa(key) => key.public().spec(),
             Self::Ec(key) => key.public().spec(),
@@ -166,7 +171,7 @@ impl KeyMaterial {
     /// Returns the public key of an asymmetric key, or `None` for other kinds.
     pub fn public_key(&self) -> Option<&PublicKey> {
         match self {
-            Self::Symmetric(_) | Self::Hmac(_) => None,
+            Self::Symmetric(_) | Self::Hmac(_) | Self::Vault(_) => None,
             Self::Rsa(key) => Some(key.public()),
             Self::Ec(key) => Some(key.public()),
             Self::Ed25519(key) => Some(key.public_key()),
@@ -198,6 +203,7 @@ impl KeyMaterial {
             kind::EC => EcKey::from_stored(spec, secret).map(Self::Ec),
             kind::ED25519 => Ed25519Key::from_seed(key32()?).map(Self::Ed25519),
             kind::ML_DSA => MlDsaKey::from_seed(spec, key32()?).map(Self::MlDsa),
+            kind::VAULT => VaultKey::from_secret(secret).map(Self::Vault),
             _ => {
                 let seed = LockedBytes::copy_of(secret)?;
                 MlKemKey::from_seed(spec, seed).map(Self::MlKem)
@@ -214,6 +220,7 @@ impl KeyMaterial {
             Self::Ed25519(_) => kind::ED25519,
             Self::MlDsa(_) => kind::ML_DSA,
             Self::MlKem(_) => kind::ML_KEM,
+            Self::Vault(_) => kind::VAULT,
         }
     }
 
@@ -226,6 +233,7 @@ impl KeyMaterial {
             Self::Ed25519(key) => key.secret(),
             Self::MlDsa(key) => key.secret(),
             Self::MlKem(key) => key.secret(),
+            Self::Vault(key) => key.secret(),
         }
     }
 }

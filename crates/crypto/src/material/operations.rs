@@ -60,7 +60,9 @@ impl KeyMaterial {
             Self::Ec(key) => key.sign(algorithm, message_type, message),
             Self::Ed25519(key) => key.sign(algorithm, message_type, message),
             Self::MlDsa(key) => key.sign(message_type, message),
-            Self::Symmetric(_) | Self::Hmac(_) | Self::MlKem(_) => Err(OperationError::Unsupported),
+            Self::Symmetric(_) | Self::Hmac(_) | Self::MlKem(_) | Self::Vault(_) => {
+                Err(OperationError::Unsupported)
+            }
         }
     }
 

@@ -49,7 +49,7 @@ impl KeyMaterial {
             Self::Ed25519(key) => key.pkcs8().map(Some),
             Self::MlKem(key) => key.pkcs8().map(Some),
             Self::MlDsa(key) => key.pkcs8().map(Some),
-            Self::Symmetric(_) | Self::Hmac(_) => Ok(None),
+            Self::Symmetric(_) | Self::Hmac(_) | Self::Vault(_) => Ok(None),
         }
     }
 }

@@ -18,6 +18,7 @@ mod material_vectors;
 mod reference;
 mod region;
 mod seal;
+mod vault;
 mod vectors;
 
 use std::collections::BTreeMap;

@@ -120,6 +120,8 @@ fn parse_material(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Mat
         expires: record.expires_ms.map(UnixMillis),
         description: record.description.as_str().into(),
         rotation: None,
+        vault_version: None,
+        is_derived: false,
     })
 }
 

@@ -24,6 +24,7 @@ mod salvage;
 mod tags;
 mod trails;
 mod usage;
+mod vault_versions;
 mod versions;
 
 use execution::{
@@ -150,6 +151,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::RecordForwarded(op) => forward_access_calls::record(next, op),
         Operation::RaiseVersion(op) => cluster::raise_version(next, command.version, op),
         Operation::ImportMaterial(op) => imports::import(next, at, op),
+        Operation::AddVaultVersions(op) => vault_versions::add(next, at, op),
         Operation::DeleteMaterial(op) => imports::delete(next, at, op),
         Operation::ExpireMaterials(op) => imports::expire(next, op),
         Operation::CreateRegionIdentity(op) => regions::create_identity(next, op),

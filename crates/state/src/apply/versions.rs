@@ -50,6 +50,8 @@ pub const STRICT_ARCHIVE_VERSION: u32 = 11;
 pub const TRAILS_VERSION: u32 = 11;
 /// From this cluster version, one command can create a key with its alias.
 const NAMED_KEYS_VERSION: u32 = 11;
+/// From this cluster version, a key can have key material that came from Vault.
+const VAULT_MATERIAL_VERSION: u32 = 11;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -68,6 +70,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::AnchorAudit(op) if op.trail.is_some() => TRAILS_VERSION,
         Operation::RevokeSessions(op) if op.chained => TRAILS_VERSION,
         Operation::CreateKey(op) if !op.alias.is_empty() => NAMED_KEYS_VERSION,
+        Operation::AddVaultVersions(_) => VAULT_MATERIAL_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

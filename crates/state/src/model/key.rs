@@ -1,5 +1,6 @@
 //! Keys, their key material, their last use and their aliases.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use keystead_types::{
@@ -38,6 +39,10 @@ pub struct Material {
     pub description: Box<str>,
     /// The rotation that made the key material current; `None` if it is the first, or is pending.
     pub rotation: Option<MaterialRotation>,
+    /// The number of this version in Vault, if it came from there. It then never encrypts.
+    pub vault_version: Option<NonZeroU32>,
+    /// Whether Vault bound the ciphertexts of that version to a context.
+    pub is_derived: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +117,25 @@ impl Key {
     /// Returns the key material whose id starts with `prefix`. Ciphertexts hold only that prefix.
     pub fn material_by_prefix(&self, prefix: &[u8; 16]) -> Option<&Material> {
         self.materials.iter().find(|material| material.id.bytes()[..16] == prefix[..])
+    }
+
+    /// Returns the key material that came from Vault with this version.
+    pub fn vault_material(&self, version: u32) -> Option<&Material> {
+        let version = NonZeroU32::new(version)?;
+        self.materials.iter().find(|material| material.vault_version == Some(version))
+    }
+
+    /// Returns the key material that did not come from Vault, oldest first.
+    pub fn own_materials(&self) -> impl DoubleEndedIterator<Item = &Material> {
+        self.materials.iter().filter(|material| material.vault_version.is_none())
+    }
+
+    /// Returns whether the key can take versions from Vault. Imported keys, replicas and custom key
+    /// stores each have rules for all key material of a key, which such versions would not follow.
+    pub fn can_take_vault_versions(&self) -> bool {
+        self.spec == KeySpec::SymmetricDefault
+            && self.origin == Origin::AwsKms
+            && self.multi_region.is_none()
     }
 
     /// Returns the id of the external key, if the key is in an external key store.

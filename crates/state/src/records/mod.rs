@@ -306,6 +306,8 @@ pub(crate) fn material_record(material: &Material) -> proto::MaterialRecord {
             at_ms: rotation.at.0,
             on_demand: rotation.on_demand,
         }),
+        vault_version: material.vault_version.map_or(0, Into::into),
+        is_derived: material.is_derived,
     }
 }
 
@@ -329,6 +331,8 @@ pub(crate) fn read_material(record: proto::MaterialRecord) -> Option<Material> {
             at: UnixMillis(rotation.at_ms),
             on_demand: rotation.on_demand,
         }),
+        vault_version: record.vault_version.try_into().ok(),
+        is_derived: record.is_derived,
     })
 }
 

@@ -33,4 +33,5 @@ mod salvage;
 mod services;
 mod strict_archive;
 mod usage_counts;
+mod vault_versions;
 mod versions;

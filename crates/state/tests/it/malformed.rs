@@ -78,6 +78,8 @@ fn any_material() -> impl Strategy<Value = proto::MaterialRecord> {
             expires_ms,
             description: String::new(),
             rotation: None,
+            vault_version: (created_ms % 3) as u32,
+            is_derived: false,
         },
     )
 }
@@ -183,7 +185,7 @@ fn any_record_key_uses() -> impl Strategy<Value = Operation> {
 
 fn any_material_operation() -> impl Strategy<Value = Operation> {
     let import = (any_key_ref(), proptest::option::of(any_material()), any::<i32>(), any::<u64>());
-    (import, any_bytes(), 0..3_u8).prop_map(|(import, material_id, which)| {
+    (import, any_bytes(), 0..4_u8).prop_map(|(import, material_id, which)| {
         let (key, material, intent, token_expires_ms) = import;
         match which {
             0 => Operation::ImportMaterial(proto::ImportMaterial {
@@ -194,6 +196,10 @@ fn any_material_operation() -> impl Strategy<Value = Operation> {
                 token_expires_ms,
             }),
             1 => Operation::DeleteMaterial(proto::DeleteMaterial { key, material_id }),
+            2 => {
+                let materials = material.into_iter().collect();
+                Operation::AddVaultVersions(proto::AddVaultVersions { key, materials })
+            }
             _ => {
                 let keys = key.into_iter().collect();
                 Operation::ExpireMaterials(proto::ExpireMaterials { keys })

@@ -147,10 +147,7 @@ pub fn material(number: u8) -> proto::MaterialRecord {
         wrapped: vec![number; 80],
         origin: Origin::AwsKms.code().into(),
         state: proto::MaterialState::Current.into(),
-        created_ms: 0,
-        expires_ms: None,
-        description: String::new(),
-        rotation: None,
+        ..Default::default()
     }
 }
 

@@ -1,0 +1,82 @@
+//! Tests for the versions that a key takes from Vault.
+
+use keystead_state::limits::VAULT_VERSIONS_PER_KEY;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{self, Reason};
+use keystead_state::{Key, required_version};
+use keystead_types::Origin;
+
+use crate::common::*;
+
+/// Each version comes with the number of its key material.
+fn add(key: u8, versions: impl IntoIterator<Item = (u32, u8)>) -> Operation {
+    let record = |(vault_version, number)| proto::MaterialRecord {
+        origin: Origin::External.code().into(),
+        vault_version,
+        is_derived: true,
+        ..material(number)
+    };
+    let materials = versions.into_iter().map(record).collect();
+    Operation::AddVaultVersions(proto::AddVaultVersions { key: key_ref(key), materials })
+}
+
+fn node_with_versions() -> TestNode {
+    let mut node = TestNode::initialised();
+    node.raise_version();
+    node.run(create_key(1));
+    assert_eq!(node.run(add(1, [(4, 40), (2, 20)])), done());
+    node
+}
+
+fn key(node: &TestNode) -> &Key {
+    node.view.key(&key_id(1)).unwrap()
+}
+
+#[test]
+fn versions_go_before_the_own_material_which_stays_current() {
+    let mut node = node_with_versions();
+    assert_eq!(node.run(rotate(1, 9)), done());
+    assert_eq!(node.run(add(1, [(4, 40), (5, 50), (3, 30)])), done());
+    node.reload();
+    let numbers = key(&node).materials.iter().map(|material| material.id.bytes()[0]);
+    assert_eq!(Vec::from_iter(numbers), [20, 30, 40, 50, 1, 9]);
+    assert_eq!(key(&node).current_material().unwrap().id.bytes()[0], 9);
+    assert!(key(&node).vault_material(3).unwrap().is_derived);
+    assert_eq!(key(&node).vault_material(1), None);
+    assert_eq!(required_version(&add(1, [])), 11);
+}
+
+#[test]
+fn a_rejected_command_adds_no_version() {
+    let mut node = node_with_versions();
+    let origin = Origin::External.code().into();
+    node.run(Operation::CreateKey(proto::CreateKey { origin, material: None, ..symmetric_key(2) }));
+    node.run(create_key(3));
+    node.run(schedule_deletion(3, 7));
+    let too_many = (5..).map(|version| (version, 7)).take(VAULT_VERSIONS_PER_KEY - 1);
+    for (operation, reason) in [
+        (add(1, [(1, 10), (2, 21)]), Reason::MaterialMismatch),
+        (add(1, [(1, 10), (0, 11)]), Reason::Malformed),
+        (add(1, too_many), Reason::RotationLimit),
+        (add(2, [(1, 10)]), Reason::Malformed),
+        (add(3, [(1, 10)]), Reason::KeyPendingDeletion),
+    ] {
+        let rows = node.rows();
+        assert_eq!(node.run(operation), rejected(reason));
+        assert_eq!(node.rows(), rows);
+    }
+}
+
+#[test]
+fn a_version_does_not_encrypt_while_the_own_material_waits_for_the_archive() {
+    let mut node = TestNode::initialised();
+    node.raise_version();
+    node.run(Operation::SetStrictArchive(proto::SetStrictArchive { node_id: 1, strict: true }));
+    node.run(create_key(1));
+    node.run(add(1, [(1, 10)]));
+    let (archive, mut released) = (node.view.strict_archive(), key(&node).clone());
+    assert!(archive.withholds(&released, released.vault_material(1).unwrap()));
+    // The archive does not wait for key material with another id.
+    released.materials[0].id = keystead_types::MaterialId::new([11; 32]);
+    assert_eq!(archive.material_for_encryption(&released), None);
+}
