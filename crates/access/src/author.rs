@@ -112,6 +112,7 @@ operations!(
     ReplicateKey,
     RotateKey,
     ImportMaterial,
+    AddVaultVersions,
     DeleteMaterial,
     RecordForwarded,
     CreateUser,

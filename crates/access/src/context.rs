@@ -52,6 +52,16 @@ pub struct RequestContext {
     pub protocol: Option<&'static str>,
     /// The alias that CreateKey gives the key, in the same change.
     pub new_alias: Option<AliasName>,
+    /// Set if the ciphertext of Decrypt or ReEncrypt has Vault's format.
+    pub vault_ciphertext: Option<Box<VaultCiphertext>>,
+}
+
+/// What the decryption of a ciphertext of Vault needs besides its bytes. Policies see only the
+/// request's encryption context, so the adapter must derive that from exactly these values.
+pub struct VaultCiphertext {
+    pub version: u32,
+    pub context: Bytes,
+    pub associated_data: Bytes,
 }
 
 /// What policy conditions can test about the client. Behind a proxy, this is the original client.
@@ -102,6 +112,7 @@ impl RequestContext {
             batch_caller: None,
             protocol: None,
             new_alias: None,
+            vault_ciphertext: None,
         })
     }
 
@@ -126,6 +137,7 @@ impl RequestContext {
             batch_caller: self.batch_caller.clone(),
             protocol: self.protocol,
             new_alias: None,
+            vault_ciphertext: None,
         })
     }
 

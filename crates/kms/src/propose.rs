@@ -79,8 +79,11 @@ fn apply_to_copy(view: &View, mut command: Command) -> Option<(Arc<View>, outcom
 }
 
 fn adds_material(operation: &Operation) -> bool {
-    use Operation::{CreateKey, CreateManagedKey, ImportMaterial, RotateKey};
-    matches!(operation, CreateKey(_) | CreateManagedKey(_) | ImportMaterial(_) | RotateKey(_))
+    use Operation::{AddVaultVersions, CreateKey, CreateManagedKey, ImportMaterial, RotateKey};
+    matches!(
+        operation,
+        AddVaultVersions(_) | CreateKey(_) | CreateManagedKey(_) | ImportMaterial(_) | RotateKey(_)
+    )
 }
 
 /// Waits until a strict archive has the key material of this call, or of its first attempt.

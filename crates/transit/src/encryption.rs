@@ -1,30 +1,21 @@
 //! The routes encrypt, decrypt, rewrap and datakey.
 
-use std::collections::BTreeMap;
-
 use base64_simd::STANDARD;
-use bytes::Bytes;
 use keystead_api::{kms, messages};
 use keystead_crypto::blob::ParsedBlob;
-use keystead_crypto::digest::sha256;
 use keystead_kms::Input;
 use keystead_kms::operations::generate_data_key::GenerateDataKey;
 use keystead_kms::operations::generate_data_key_without_plaintext::GenerateDataKeyWithoutPlaintext;
 use keystead_kms::operations::{decrypt, encrypt, re_encrypt};
-use keystead_types::lower_hex;
 use serde_json::{Value, json};
 
 use crate::batch::ItemOperation;
+use crate::binding::{Binding, NEVER_CONVERGENT};
 use crate::call::{Call, KeyName, Output};
+use crate::ciphertext::Ciphertext;
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::versioned;
-
-/// Begins the names of the pairs that this module adds to an encryption context.
-const RESERVED: &str = "transit:";
-/// A longer context is bound by its hash, so that it always fits into an encryption context.
-const MAX_CONTEXT_BYTES: usize = 4096;
-const NEVER_CONVERGENT: &str = "each ciphertext has a random salt";
 
 pub(crate) struct Encrypt<'a> {
     key: KeyName<'a>,
@@ -49,7 +40,7 @@ impl ItemOperation for Encrypt<'_> {
         let input = kms::EncryptRequest {
             key_id: Some(self.key.alias_arn.clone()),
             plaintext: Some(item.bytes("plaintext")?.ok_or_else(missing)?),
-            encryption_context: encryption_context(item)?,
+            encryption_context: Binding::read(item)?.encryption_context(),
             ..Default::default()
         };
         let input = Input::WithAnyLength(input, |input| &mut input.plaintext);
@@ -67,14 +58,16 @@ impl ItemOperation for Decrypt<'_> {
     }
 
     async fn run(&self, call: &Call<'_>, item: &mut Fields) -> Result<Value, Fault> {
+        let binding = Binding::read(item)?;
+        let ciphertext = Ciphertext::read(call, &self.0, item, binding).await?;
         let input = kms::DecryptRequest {
             key_id: Some(self.0.alias_arn.clone()),
-            ciphertext_blob: Some(ciphertext(item)?),
-            encryption_context: encryption_context(item)?,
+            ciphertext_blob: Some(ciphertext.bytes.clone()),
+            encryption_context: ciphertext.encryption_context(),
             ..Default::default()
         };
         let input = Input::WithAnyLength(input, |input| &mut input.ciphertext_blob);
-        let output = call.invoke::<decrypt::Decrypt>(input).await?;
+        let output = ciphertext.invoke::<decrypt::Decrypt>(call, input).await?;
         Ok(json!({ "plaintext": STANDARD.encode_to_string(output.plaintext()) }))
     }
 }
@@ -85,22 +78,20 @@ impl ItemOperation for Rewrap<'_> {
     const FAILS_WITH_ITEM: bool = false;
 
     async fn run(&self, call: &Call<'_>, item: &mut Fields) -> Result<Value, Fault> {
-        let (key_id, context) = (Some(self.0.key.alias_arn.clone()), encryption_context(item)?);
+        let (key_id, binding) = (Some(self.0.key.alias_arn.clone()), Binding::read(item)?);
+        let ciphertext = Ciphertext::read(call, &self.0.key, item, binding.clone()).await?;
         let version = item.number("key_version")?.or(self.0.version);
         let input = kms::ReEncryptRequest {
             source_key_id: key_id.clone(),
             destination_key_id: key_id,
-            ciphertext_blob: Some(ciphertext(item)?),
-            source_encryption_context: context.clone(),
-            destination_encryption_context: context,
+            ciphertext_blob: Some(ciphertext.bytes.clone()),
+            source_encryption_context: ciphertext.encryption_context(),
+            destination_encryption_context: binding.encryption_context(),
             ..Default::default()
         };
         let input = Input::WithAnyLength(input, |input| &mut input.ciphertext_blob);
-        describe(
-            call,
-            call.invoke::<re_encrypt::ReEncrypt>(input).await?.ciphertext_blob(),
-            version,
-        )
+        let output = ciphertext.invoke::<re_encrypt::ReEncrypt>(call, input).await?;
+        describe(call, output.ciphertext_blob(), version)
     }
 }
 
@@ -114,7 +105,8 @@ pub(crate) async fn data_key(
         bits @ (128 | 256 | 512) => Some(bits as i32 / 8),
         _ => return Err(Fault::invalid("bits must be 128, 256 or 512")),
     };
-    let (key_id, encryption_context) = (Some(key.alias_arn), encryption_context(fields)?);
+    let (key_id, encryption_context) =
+        (Some(key.alias_arn), Binding::read(fields)?.encryption_context());
     let version = fields.number("key_version")?;
     match kind {
         "plaintext" => {
@@ -143,67 +135,14 @@ pub(crate) async fn data_key(
     }
 }
 
-fn ciphertext(item: &mut Fields) -> Result<Bytes, Fault> {
-    versioned::read(item, "ciphertext")?
-        .ok_or_else(|| Fault::invalid("missing ciphertext to decrypt"))
-}
-
-/// The version of a ciphertext is the position of its key material.
+/// The version of a ciphertext is that of its key material.
 fn describe(call: &Call<'_>, blob: &[u8], asked: Option<u32>) -> Result<Value, Fault> {
-    let position = ParsedBlob::parse(blob).ok().and_then(|blob| {
+    let version = ParsedBlob::parse(blob).ok().and_then(|blob| {
         let (view, prefix) = (call.services.region.view(), blob.material_id_prefix());
-        view.key(&blob.key_id())?.materials.iter().position(|it| it.id.bytes().starts_with(prefix))
+        let mut versions = versioned::of_key(view.key(&blob.key_id())?);
+        versions.find(|(_, it)| it.id.bytes().starts_with(prefix)).map(|(version, _)| version)
     });
-    let version = position.ok_or_else(messages::internal)? + 1;
+    let version = version.ok_or_else(messages::internal)?;
     versioned::require_latest(asked, version)?;
     Ok(json!({ "ciphertext": versioned::write(version, blob), "key_version": version }))
-}
-
-/// This mapping is permanent: each ciphertext needs it to decrypt.
-fn encryption_context(item: &mut Fields) -> Result<BTreeMap<String, String>, Fault> {
-    item.refuse(&["nonce"], NEVER_CONVERGENT)?;
-    let mut pairs = BTreeMap::new();
-    for name in ["context", "associated_data"] {
-        let Some(bytes) = item.bytes(name)?.filter(|bytes| !bytes.is_empty()) else { continue };
-        match (name == "context").then(|| as_pairs(&bytes)).flatten() {
-            Some(given) => pairs = given,
-            None => pairs.extend([(format!("{RESERVED}{name}"), lower_hex(&sha256(&bytes)))]),
-        }
-    }
-    Ok(pairs)
-}
-
-/// Reads a context that is a JSON object of strings, as Ceph's is.
-fn as_pairs(context: &[u8]) -> Option<BTreeMap<String, String>> {
-    let context = Some(context).filter(|context| context.len() <= MAX_CONTEXT_BYTES)?;
-    let pairs: BTreeMap<String, String> = serde_json::from_slice(context).ok()?;
-    let is_reserved = |name: &String| name.to_ascii_lowercase().starts_with(RESERVED);
-    (!pairs.is_empty() && !pairs.keys().any(is_reserved)).then_some(pairs)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SHA256_OF_ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-
-    fn mapped(context: &str, data: &str) -> Value {
-        let [context, data] = [context, data].map(|text| STANDARD.encode_to_string(text));
-        let mut item = Fields::of(json!({ "context": context, "associated_data": data })).unwrap();
-        json!(encryption_context(&mut item).unwrap())
-    }
-
-    #[test]
-    fn contexts_become_the_documented_pairs() {
-        assert_eq!(mapped("", ""), json!({}));
-        assert_eq!(mapped("abc", ""), json!({ "transit:context": SHA256_OF_ABC }));
-        let both = json!({ "a": "b", "transit:associated_data": SHA256_OF_ABC });
-        assert_eq!(mapped(r#"{"a": "b"}"#, "abc"), both);
-    }
-
-    #[test]
-    fn no_context_passes_for_associated_data_or_for_none() {
-        assert_ne!(mapped(&mapped("", "abc").to_string(), ""), mapped("", "abc"));
-        assert_ne!(mapped("{}", ""), mapped("", ""));
-    }
 }

@@ -2,7 +2,9 @@
 #![forbid(unsafe_code)]
 
 mod batch;
+mod binding;
 mod call;
+mod ciphertext;
 mod encryption;
 mod fault;
 mod fields;

@@ -189,6 +189,15 @@ async fn manage_keys(
         (Verb::Delete, &[name]) => keys::delete(call, key(name)?).await,
         (Verb::Write, &[name, "rotate"]) => keys::rotate(call, key(name)?).await,
         (Verb::Write, &[name, "config"]) => keys::configure(call, key(name)?, fields).await,
+        (Verb::Write, &[name, "migration", "parameters"]) => {
+            keys::migration::parameters(call, key(name)?).await
+        }
+        (Verb::Write, &[name, "migration", "versions"]) => {
+            keys::migration::import(call, key(name)?, fields).await
+        }
+        (_, [_, "import" | "import_version"]) => Err(Fault::invalid(
+            "import is not supported: use `keystead migrate` or `keystead key import`",
+        )),
         (_, [_, "trim"]) => Err(Fault::invalid("trim is not supported: all versions decrypt")),
         (_, [] | [_] | [_, "rotate" | "config"]) => Err(wrong_method()),
         _ => Err(unknown_path()),

@@ -60,6 +60,11 @@ impl EncryptionScheme {
         (self.algorithm != EncryptionAlgorithm::SymmetricDefault).then_some(Service::RsaOaep)
     }
 
+    /// Like [`Self::fips_service`], for the ciphertext of a request.
+    pub(super) fn fips_service_of_decryption(&self, call: &Call<'_>) -> Option<Service> {
+        call.request.vault_ciphertext.as_ref().map(|_| Service::Vault).or(self.fips_service())
+    }
+
     /// Rejects an encryption context that is invalid, or that the algorithm does not support.
     pub(super) fn check_context(&self) -> Result<(), Error> {
         require_valid(&self.context).map(|_| ())
@@ -71,7 +76,9 @@ impl EncryptionScheme {
         call: &Call<'_>,
         ciphertext: &[u8],
     ) -> Result<(), Error> {
-        if self.algorithm != EncryptionAlgorithm::SymmetricDefault {
+        if self.algorithm != EncryptionAlgorithm::SymmetricDefault
+            || call.request.vault_ciphertext.is_some()
+        {
             return Ok(());
         }
         let key = call.key(0)?;
@@ -136,6 +143,9 @@ impl EncryptionScheme {
         key: &Key,
         ciphertext: Bytes,
     ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
+        if let Some(binding) = &call.request.vault_ciphertext {
+            return symmetric::decrypt_of_vault(call, key, binding, &ciphertext);
+        }
         if let Some(context) = require_valid(&self.context)? {
             return symmetric::decrypt(call, key, context, &ciphertext).await;
         }

@@ -50,8 +50,8 @@ impl Operation for Decrypt {
         self.cipher.check_key_supports(call.key(0)?)
     }
 
-    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
-        self.cipher.fips_service()
+    fn fips_service(&self, call: &Call<'_>) -> Option<Service> {
+        self.cipher.fips_service_of_decryption(call)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

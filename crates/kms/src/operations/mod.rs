@@ -54,6 +54,7 @@ pub mod update_alias;
 pub mod update_custom_key_store;
 pub mod update_key_description;
 pub mod update_primary_region;
+pub mod vault_import;
 pub mod verify;
 pub mod verify_mac;
 

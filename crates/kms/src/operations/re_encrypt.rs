@@ -59,8 +59,8 @@ impl Operation for ReEncrypt {
         self.destination.check_key_supports(call.key(1)?)
     }
 
-    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
-        self.source.fips_service().or(self.destination.fips_service())
+    fn fips_service(&self, call: &Call<'_>) -> Option<Service> {
+        self.source.fips_service_of_decryption(call).or(self.destination.fips_service())
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

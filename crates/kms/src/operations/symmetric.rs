@@ -1,9 +1,11 @@
 //! Encryption and decryption with `SYMMETRIC_DEFAULT` keys.
 
 use bytes::Bytes;
+use keystead_access::context::VaultCiphertext;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::blob::{self, ParsedBlob};
 use keystead_crypto::context::CanonicalContext;
+use keystead_crypto::material::KeyMaterial;
 use keystead_state::Key;
 use keystead_types::MaterialId;
 use zeroize::Zeroizing;
@@ -60,4 +62,19 @@ pub(super) async fn decrypt(
     }
     let plaintext = blob::decrypt(&material, &parsed, context).map_err(|_| invalid())?;
     Ok((plaintext, Some(record.id.to_string())))
+}
+
+/// Like [`decrypt`], for a ciphertext that Vault wrote.
+pub(super) fn decrypt_of_vault(
+    call: &Call<'_>,
+    key: &Key,
+    binding: &VaultCiphertext,
+    ciphertext: &[u8],
+) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
+    let invalid = || Error::without_message(ErrorCode::InvalidCiphertextException);
+    let record = key.vault_material(binding.version).ok_or_else(invalid)?;
+    let material = call.region.material_for_decryption(&call.view, key, record)?;
+    let KeyMaterial::Vault(material) = &*material else { return Err(messages::internal()) };
+    let plaintext = material.decrypt(&binding.context, &binding.associated_data, ciphertext);
+    Ok((plaintext.map_err(|_| invalid())?, Some(record.id.to_string())))
 }

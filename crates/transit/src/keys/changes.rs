@@ -14,6 +14,7 @@ use super::reading::{
     DAY_SECONDS, DELETION_TAG, arn_of, describe, find, may_be_deleted, public_key, read,
     require_owner, stored,
 };
+use crate::binding::NEVER_CONVERGENT;
 use crate::call::{Call, KeyName, Output};
 use crate::fault::Fault;
 use crate::fields::Fields;
@@ -46,7 +47,7 @@ pub(crate) async fn create(
 
 fn new_key(fields: &mut Fields) -> Result<(kms::CreateKeyRequest, Option<i32>), Fault> {
     fields.refuse(&EXPORT_OPTIONS, NEVER_EXPORTED)?;
-    fields.refuse(&["convergent_encryption"], "each ciphertext has a random salt")?;
+    fields.refuse(&["convergent_encryption"], NEVER_CONVERGENT)?;
     let (kind, size) = (fields.word("type")?, fields.number("key_size")?.unwrap_or_default());
     let (spec, usage) = spec_and_usage(kind.as_deref().unwrap_or(DEFAULT_TYPE), size)?;
     // Every symmetric key binds the context, so `derived` adds nothing to it.

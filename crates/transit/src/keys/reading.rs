@@ -16,6 +16,7 @@ use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::key_types::type_of;
 use crate::mounts::name_of;
+use crate::versioned;
 
 /// With the value `true`, this tag lets the transit API delete the key.
 pub(super) const DELETION_TAG: &str = "transit:deletion_allowed";
@@ -63,7 +64,10 @@ pub(crate) async fn read(call: &Call<'_>, name: KeyName<'_>) -> Result<Output, F
 
 pub(super) fn describe(name: &KeyName<'_>, key: &Key, public_key: Option<String>) -> Output {
     let (kind, is_symmetric) = (type_of(key.spec.as_str()), key.spec == KeySpec::SymmetricDefault);
-    let latest = key.current_material.map_or(0, |position| position + 1);
+    let current = key.current_material().map(|material| material.id);
+    let latest = versioned::of_key(key).find(|(_, material)| Some(material.id) == current);
+    let latest = latest.map_or(0, |(number, _)| number);
+    let numbered = || versioned::of_key(key).filter(|(number, _)| *number <= latest);
     let version = |material: &Material| match key.usage {
         KeyUsage::SignVerify => json!({
             "certificate_chain": "",
@@ -73,14 +77,13 @@ pub(super) fn describe(name: &KeyName<'_>, key: &Key, public_key: Option<String>
         }),
         _ => material.created.seconds().into(),
     };
-    let versions =
-        (1..=latest).map(|number| number.to_string()).zip(key.materials.iter().map(version));
+    let versions = numbered().map(|(number, material)| (number.to_string(), version(material)));
     let period = key.rotation.as_ref().map_or(0, |it| u64::from(it.period_days) * DAY_SECONDS);
     let (member, value) = match key.spec.as_str().strip_prefix("HMAC_").map(str::parse::<u32>) {
         Some(Ok(bits)) => ("key_size", Value::from(bits / 8)),
         _ => ("keys", versions.collect()),
     };
-    Output::from(json!({
+    let mut data = json!({
         "name": name.name,
         "type": kind,
         member: value,
@@ -97,9 +100,14 @@ pub(super) fn describe(name: &KeyName<'_>, key: &Key, public_key: Option<String>
         "exportable": false,
         "allow_plaintext_backup": false,
         "min_available_version": 0,
-        "min_decryption_version": 1,
+        "min_decryption_version": numbered().map(|(number, _)| number).min().unwrap_or(1),
         "min_encryption_version": 0,
-    }))
+    });
+    let migrated = Vec::from_iter(key.materials.iter().filter_map(|it| it.vault_version));
+    if !migrated.is_empty() {
+        data["migrated_versions"] = json!(migrated);
+    }
+    data.into()
 }
 
 /// Returns PEM, or for Ed25519 the bare key in base64.

@@ -1,0 +1,153 @@
+//! GetParametersForImport and ImportKeyMaterial for the versions of a key in Vault. They have the
+//! permissions and the audit records of AWS's operations. Only the transit API calls them.
+
+use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_crypto::material::{KeyMaterial, MaterialError};
+use keystead_crypto::vault::{self, VaultKey};
+use keystead_region::materials::KeyAttributes;
+use keystead_state::Key;
+use keystead_state::limits::VAULT_VERSIONS_PER_KEY;
+use keystead_state::proto::{self, Reason};
+use keystead_types::Origin;
+
+use super::get_parameters_for_import::GetParametersForImport;
+use super::import_key_material::ImportKeyMaterial;
+use super::{
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, Service, StateRule,
+};
+use crate::import_token::ImportToken;
+use crate::propose;
+
+/// The end of the year 9999, in Unix seconds.
+const LATEST_CREATION: u64 = 253_402_300_799;
+
+pub struct GetParametersForVaultImport;
+
+impl Operation for GetParametersForVaultImport {
+    type Input = kms::GetParametersForImportRequest;
+    type Output = kms::GetParametersForImportResponse;
+
+    const NAME: &'static str = GetParametersForImport::NAME;
+    const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
+
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, GetParametersForImport::prepare(input).1)
+    }
+
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        check_key(call.key(0)?)
+    }
+
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        GetParametersForImport.execute(call, input).await
+    }
+
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        GetParametersForImport.audit_parameters(input)
+    }
+}
+
+/// The encrypted key material of its input is a [bundle](vault::encode_bundle).
+pub struct ImportVaultVersions(ImportKeyMaterial);
+
+impl Operation for ImportVaultVersions {
+    type Input = kms::ImportKeyMaterialRequest;
+    type Output = kms::ImportKeyMaterialResponse;
+
+    const NAME: &'static str = ImportKeyMaterial::NAME;
+    const READ_ONLY: bool = false;
+    const ADDS_MATERIAL: bool = true;
+    const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
+
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let (operation, plan) = ImportKeyMaterial::prepare(input);
+        (Self(operation), plan)
+    }
+
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        check_key(call.key(0)?)
+    }
+
+    fn fips_service(&self, call: &Call<'_>) -> Option<Service> {
+        self.0.fips_service(call)
+    }
+
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let key = call.key(0)?;
+        let versions = unwrap_versions(call, key, input).await?;
+        let numbers = Vec::from_iter(versions.iter().map(|(_, one)| one.version()));
+        let materials = versions.into_iter().map(|version| wrap(call, key, version));
+        let materials = materials.collect::<Result<_, _>>()?;
+        call.describe_change(|event| record_versions(event, &numbers));
+        let command = proto::AddVaultVersions { key: Some(key.id.into()), materials };
+        match propose::submit_allowing_rejection(call, command).await? {
+            Outcome::Rejected(rejected) => Err(rejection_error(call, rejected.reason()).into()),
+            _ => Ok(Self::Output::default()),
+        }
+    }
+
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        self.0.audit_parameters(input)
+    }
+}
+
+fn check_key(key: &Key) -> Result<(), Error> {
+    let text = "Only a single-Region key for encryption that Keystead has generated can take \
+                versions from Vault.";
+    let unsupported = || Error::new(ErrorCode::UnsupportedOperationException, text);
+    key.can_take_vault_versions().then_some(()).ok_or_else(unsupported)
+}
+
+async fn unwrap_versions(
+    call: &Call<'_>,
+    key: &Key,
+    input: &kms::ImportKeyMaterialRequest,
+) -> Result<Vec<(u64, VaultKey)>, Error> {
+    let token = ImportToken::decrypt(call.region, key, input.import_token(), call.now())?;
+    let wrapped = input.encrypted_key_material.clone().unwrap_or_default();
+    let work = move || {
+        let invalid = |text| Error::new(ErrorCode::IncorrectKeyMaterialException, text);
+        let bundle = token.wrapping_key.unwrap(token.algorithm, &wrapped);
+        let bundle = bundle.map_err(|_| invalid("The versions are not wrapped for this token."))?;
+        vault::decode_bundle(&bundle, VAULT_VERSIONS_PER_KEY).map_err(|error| match error {
+            MaterialError::Malformed => invalid("The versions are malformed, or too many."),
+            _ => messages::internal(),
+        })
+    };
+    call.kms.private_key_pool.run(call.account(), work).await?
+}
+
+fn wrap(
+    call: &Call<'_>,
+    key: &Key,
+    (created, version): (u64, VaultKey),
+) -> Result<proto::MaterialRecord, Error> {
+    let Key { account, id, spec, usage, .. } = *key;
+    let attributes = KeyAttributes { account, id, spec, usage, origin: Origin::External };
+    Ok(proto::MaterialRecord {
+        created_ms: created.min(LATEST_CREATION) * 1000,
+        vault_version: version.version(),
+        is_derived: version.is_derived(),
+        ..call.region.wrap_material(&call.view, &attributes, &KeyMaterial::Vault(version))?
+    })
+}
+
+fn record_versions(event: &mut Event, numbers: &[u32]) {
+    let text = Vec::from_iter(numbers.iter().map(u32::to_string)).join(",");
+    event.set_response(Parameters::new().text_if_any("keysteadVaultVersions", &text));
+}
+
+fn rejection_error(call: &Call<'_>, reason: Reason) -> Error {
+    match reason {
+        Reason::MaterialMismatch => Error::new(
+            ErrorCode::IncorrectKeyMaterialException,
+            "The key has one of these versions from another key in Vault.",
+        ),
+        Reason::RotationLimit => Error::new(
+            ErrorCode::LimitExceededException,
+            format!("A key cannot have more than {VAULT_VERSIONS_PER_KEY} versions from Vault."),
+        ),
+        _ => propose::rejection_error(call, reason),
+    }
+}
