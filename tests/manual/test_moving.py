@@ -34,6 +34,7 @@ def assert_failure_changes_nothing(node, block, source):
 @pytest.fixture(scope="module")
 def node(configured):
     [machine] = configured("kms-0")
+    machine.environment["KEYSTEAD_TRANSIT_ACCOUNT"] = ACCOUNT
     machine.follow(f"keystead cluster init --account {ACCOUNT}\nkeystead server")
     machine.environment |= machine.exports() | {
         "AWS_ENDPOINT_URL_KMS": "https://kms-0.example:9470",
@@ -112,6 +113,7 @@ def test_from_aws(old, text):
     assert_failure_changes_nothing(old, there, "secret.old")
 
 
+@pytest.mark.runs(PAGE, "Move transit keys")
 @pytest.mark.runs(PAGE, "Re-encrypt data from transit", "Take signing and HMAC keys along")
 def test_from_transit(node, text):
     node.environment |= {"BAO_ADDR": "http://127.0.0.1:8200", "BAO_TOKEN": "root"}
@@ -127,7 +129,12 @@ def test_from_transit(node, text):
         bao write -field=signature transit/sign/receipts input=$text >signature.old
         bao write -field=hmac transit/hmac/tickets input=$text >mac.old
         aws kms delete-alias --alias-name alias/payroll || true
+        bao write -field=ciphertext transit/encrypt/orders plaintext=$text >order.old
     """)
+    node.run(*text(PAGE, "Move transit keys"))
+    here = "BAO_ADDR=$AWS_ENDPOINT_URL_KMS BAO_CACERT=ca.pem BAO_TOKEN=$(keystead token)"
+    decrypt = "bao write -field=plaintext transit/decrypt/orders ciphertext=@order.old"
+    assert node.run(f"{here} {decrypt} | base64 --decode") == "hello"
     there, back = text(PAGE, "Re-encrypt data from transit")
     node.run(f"{there}\nrm secret.old")
     assert node.run("keystead key decrypt <secret") == "hello"

@@ -1,11 +1,12 @@
 //! `keystead migrate`: recreates the keys of another service with the AWS KMS API, without their
-//! key material.
+//! key material. The module `transit` takes keys from Vault instead.
 
 mod plan;
 mod policy;
 mod prediction;
 mod source;
 mod target;
+mod transit;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -33,12 +34,18 @@ pub struct MigrateArguments {
     #[arg(long, value_name = "URL", value_parser = parse_endpoint)]
     from: Uri,
     /// Profile with the credentials for the old service.
-    #[arg(long, value_name = "PROFILE")]
-    from_profile: String,
+    #[arg(long, value_name = "PROFILE", required_unless_present = "from_transit")]
+    from_profile: Option<String>,
+    /// Take the keys of Vault's or OpenBao's transit engine at this path, with the token in VAULT_TOKEN.
+    #[arg(long, value_name = "MOUNT", conflicts_with_all = ["from_profile", "from_region"])]
+    from_transit: Option<String>,
+    /// Mount of Keystead's transit API that gets those keys; default: the same path.
+    #[arg(long, value_name = "MOUNT", requires = "from_transit")]
+    to_transit: Option<String>,
     /// Region of the old service; default: that in the name of an AWS endpoint, else AWS_REGION.
     #[arg(long, value_name = "REGION")]
     from_region: Option<String>,
-    /// Copy only this key of the old service: an id, ARN or alias; may be repeated.
+    /// Copy only this key of the old service: an id, ARN, alias or transit name; may be repeated.
     #[arg(long = "key", value_name = "KEY")]
     keys: Vec<String>,
     /// Show the plan, and change nothing.
@@ -59,6 +66,7 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
     let MigrateArguments { from, from_profile, from_region, keys, .. } = &arguments;
     ensure!(from.scheme().is_some(), "--from needs https:// or http://");
     let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;
+    let Some(from_profile) = from_profile else { return transit::run(&arguments, &client).await };
     let of_host = from.host().filter(|_| is_of_aws(from));
     let of_host = of_host.and_then(|host| {
         host.split('.').find(|part| part.parse::<keystead_types::Region>().is_ok())

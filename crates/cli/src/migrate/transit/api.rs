@@ -1,0 +1,124 @@
+//! A client of one mount of Vault's API: of the old service, or of Keystead.
+
+use std::fmt;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Method, Request, Uri};
+use http_body_util::Full;
+use keystead_net::client::PooledClient;
+use rustls::ClientConfig;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Enough for the names of a million keys.
+const MAX_REPLY_BYTES: usize = 64 << 20;
+const ATTEMPTS: u32 = 8;
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+pub(super) struct Api {
+    /// Ends before `/v1`.
+    address: String,
+    pub mount: String,
+    headers: HeaderMap,
+    pool: PooledClient,
+}
+
+/// A reply with the status of an error.
+#[derive(Debug)]
+struct Refusal {
+    status: u16,
+    /// `None` if the reply does not have Vault's form.
+    errors: Option<Vec<String>>,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = self.errors.as_deref().unwrap_or_default().join("; ");
+        match Vec::from_iter(text.split_whitespace()).join(" ").as_str() {
+            "" => write!(f, "status {}", self.status),
+            text => write!(f, "{text} (status {})", self.status),
+        }
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// Returns the status, if the error is a reply of a server.
+pub(super) fn refusal_status(error: &anyhow::Error) -> Option<u16> {
+    error.downcast_ref::<Refusal>().map(|refusal| refusal.status)
+}
+
+/// Whether Vault allows this name for a key. Such a name needs no escapes in a path.
+pub(super) fn is_name(name: &str) -> bool {
+    let is_word = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let is_inner = |letter: char| is_word(letter) || "-.".contains(letter);
+    name.starts_with(is_word) && name.ends_with(is_word) && name.chars().all(is_inner)
+}
+
+impl Api {
+    pub fn new(endpoint: &Uri, tls: ClientConfig, token: &str, mount: &str) -> Result<Self> {
+        let (scheme, host) = (endpoint.scheme_str().unwrap_or("http"), endpoint.authority());
+        let address = format!("{scheme}://{}", host.context("the endpoint has no host")?);
+        let (mount, pool) = (mount.to_owned(), PooledClient::new(tls, None));
+        Self { address, mount, headers: HeaderMap::new(), pool }.with_header("x-vault-token", token)
+    }
+
+    pub fn with_header(mut self, name: &'static str, text: &str) -> Result<Self> {
+        let value = HeaderValue::from_str(text).ok();
+        let mut value =
+            value.with_context(|| format!("the value for {name} is not one line of text"))?;
+        value.set_sensitive(true);
+        self.headers.insert(name, value);
+        Ok(self)
+    }
+
+    /// Returns `None` for a missing key or an empty list. `path` is below the mount.
+    pub async fn read(&self, path: &str) -> Result<Option<Value>> {
+        let is_missing = |refusal: &Refusal| {
+            refusal.status == 404 && refusal.errors.as_ref().is_some_and(Vec::is_empty)
+        };
+        match self.call(Method::GET, &format!("{}/{path}", self.mount), Bytes::new()).await {
+            Err(error) if error.downcast_ref().is_some_and(is_missing) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// The request must be safe to repeat. `path` is below the mount.
+    pub async fn write(&self, path: &str, input: &Value) -> Result<Value> {
+        self.call(Method::POST, &format!("{}/{path}", self.mount), input.to_string().into()).await
+    }
+
+    /// Returns the member `data` of the reply. `path` is below `/v1`.
+    pub async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Value> {
+        let request = Request::builder().method(method).uri(format!("{}/v1/{path}", self.address));
+        let mut request = request.body(Full::new(body))?;
+        request.headers_mut().clone_from(&self.headers);
+        for attempt in 1..ATTEMPTS {
+            match self.send(request.clone()).await {
+                Err(error) if refusal_status(&error) == Some(429) => {
+                    sleep(FIRST_RETRY_DELAY * (1 << (attempt - 1))).await;
+                }
+                result => return result,
+            }
+        }
+        self.send(request).await
+    }
+
+    async fn send(&self, request: Request<Full<Bytes>>) -> Result<Value> {
+        let reply = timeout(CALL_TIMEOUT, self.pool.send(request, MAX_REPLY_BYTES)).await;
+        let reply = reply.with_context(|| format!("no answer from {}", self.address))?;
+        let (status, body) = reply.with_context(|| format!("call {}", self.address))?;
+        let mut reply: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let mut take = |name| reply.get_mut(name).map(Value::take).unwrap_or_default();
+        if status != 200 {
+            return Err(
+                Refusal { status, errors: serde_json::from_value(take("errors")).ok() }.into()
+            );
+        }
+        let data = Some(take("data")).filter(Value::is_object);
+        data.with_context(|| format!("{} does not answer like Vault", self.address))
+    }
+}

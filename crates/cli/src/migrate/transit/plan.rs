@@ -1,0 +1,157 @@
+//! Decides what happens to each key of the transit engine.
+
+use anyhow::{Context, Result, ensure};
+use keystead_crypto::vault::VaultKey;
+use keystead_state::limits::VAULT_VERSIONS_PER_KEY;
+use serde_json::Value;
+
+use super::api::{Api, is_name, refusal_status};
+use super::source::{Source, SourceKey};
+
+pub(super) struct Step {
+    pub name: String,
+    /// `None` if the source does not describe the key.
+    pub key: Option<SourceKey>,
+    pub action: Action,
+    pub notes: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Action {
+    Copy,
+    /// The key of this name here gets the versions that it lacks.
+    Add,
+    /// The key here has all versions.
+    Keep,
+    /// It is no key for symmetric encryption, or it decrypts nothing.
+    Skip,
+    /// The source would not export the key.
+    Unreadable,
+    /// Keystead could not decrypt the key's ciphertexts.
+    Refused,
+}
+
+impl Action {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Copy => "copy",
+            Self::Add => "add",
+            Self::Keep => "keep",
+            Self::Skip => "skip",
+            Self::Unreadable => "unreadable",
+            Self::Refused => "refused",
+        }
+    }
+}
+
+type Decision = (Action, Vec<String>);
+
+fn because(action: Action, note: impl Into<String>) -> Decision {
+    (action, vec![note.into()])
+}
+
+/// Plans for the keys that `selected` names, or for all if it is empty.
+pub(super) async fn make(source: &Source, target: &Api, selected: &[String]) -> Result<Vec<Step>> {
+    let mut names = match selected {
+        [] => source.names().await.context("list the keys of the old service")?,
+        _ => selected.to_vec(),
+    };
+    names.sort();
+    names.dedup();
+    let mut steps = Vec::new();
+    for name in names {
+        ensure!(is_name(&name), "{name:?} is not the name of a transit key");
+        let (key, (action, notes)) = match source.key(&name).await {
+            Ok(Some(key)) => {
+                let decision = decide(source, target, &name, &key).await;
+                (Some(key), decision.with_context(|| format!("read the key {name} in Keystead"))?)
+            }
+            Ok(None) => (None, because(Action::Unreadable, "the source has no such key")),
+            Err(error) if is_refusal(&error) => {
+                (None, because(Action::Unreadable, error.to_string()))
+            }
+            Err(error) => {
+                return Err(error.context(format!("read the key {name} of the old service")));
+            }
+        };
+        steps.push(Step { name, key, action, notes });
+    }
+    Ok(steps)
+}
+
+/// Whether the error concerns one key, and not the server.
+fn is_refusal(error: &anyhow::Error) -> bool {
+    matches!(refusal_status(error), Some(400 | 403 | 404))
+}
+
+async fn decide(source: &Source, target: &Api, name: &str, key: &SourceKey) -> Result<Decision> {
+    if let Some(decision) = obstacle(key) {
+        return Ok(decision);
+    }
+    let (action, mut notes) = match target.read(&format!("keys/{name}")).await {
+        Ok(Some(here)) => compare(key, &here),
+        Ok(None) => (Action::Copy, Vec::from_iter(rotation_note(key))),
+        Err(error) if is_refusal(&error) => because(Action::Refused, error.to_string()),
+        Err(error) => return Err(error),
+    };
+    if !matches!(action, Action::Copy | Action::Add) {
+        return Ok((action, notes));
+    }
+    if !key.is("exportable") {
+        return Ok(because(Action::Unreadable, "it is not exportable"));
+    }
+    if !source.may_export(name).await {
+        return Ok(because(Action::Unreadable, "the token may not export it"));
+    }
+    if key.is("convergent_encryption") {
+        notes.push("new ciphertexts are not convergent".into());
+    }
+    Ok((action, notes))
+}
+
+fn obstacle(key: &SourceKey) -> Option<Decision> {
+    let is_old = (key.is("derived") && key.settings["kdf"] != "hkdf_sha256")
+        || key.settings["convergent_encryption_version"] == 1;
+    if !VaultKey::supports(&key.key_type) {
+        Some(because(Action::Skip, "it is no key for symmetric encryption"))
+    } else if key.is("soft_deleted") || key.versions.is_empty() {
+        Some(because(Action::Skip, "it decrypts nothing at the source"))
+    } else if is_old {
+        Some(because(Action::Refused, "it has the derivation or the nonces of Vault 0.6.1"))
+    } else if key.versions.len() > VAULT_VERSIONS_PER_KEY {
+        let note = format!(
+            "it has more than {VAULT_VERSIONS_PER_KEY} versions; rewrap its data, and raise min_decryption_version"
+        );
+        Some(because(Action::Refused, note))
+    } else {
+        None
+    }
+}
+
+/// Tells the versions of two keys with one name apart by their times of creation.
+fn compare(key: &SourceKey, here: &Value) -> Decision {
+    if here["supports_encryption"] != true || here["imported_key"] == true {
+        return because(Action::Refused, "a key of another kind has the name here");
+    }
+    let migrated = here["migrated_versions"].as_array().map_or(&[][..], Vec::as_slice);
+    let known = key.versions.iter().filter(|(number, _)| migrated.contains(&Value::from(**number)));
+    if known.clone().any(|(number, created)| here["keys"][number.to_string()] != *created) {
+        return because(
+            Action::Refused,
+            "the key of this name here has the versions of another key",
+        );
+    }
+    match key.versions.len() - known.count() {
+        0 => (Action::Keep, Vec::new()),
+        _ if migrated.is_empty() => {
+            because(Action::Add, "a key has the name here; it gets the old versions")
+        }
+        lacking => because(Action::Add, format!("the copy lacks {lacking} of them")),
+    }
+}
+
+fn rotation_note(key: &SourceKey) -> Option<String> {
+    let period = key.usable_rotation_seconds();
+    (period != key.rotation_seconds())
+        .then(|| format!("it will rotate every {} days", period / 86_400))
+}
