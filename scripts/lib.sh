@@ -189,6 +189,14 @@ conda_environment() {
     micromamba create --quiet --yes --override-channels --channel conda-forge --file "$1" --prefix
 }
 
+# maven_dependencies POM: prints a folder with the libraries that POM lists.
+maven_dependencies() { installed "$CACHE/clients-$(hash_of "$1")" "${1#"$ROOT/"}" copy_dependencies "$1"; }
+
+copy_dependencies() {
+  mvn --batch-mode --quiet --file "$1" -DoutputDirectory="$2" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+}
+
 # The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
 BASIC_TESTS=(-m 'not (root or release or sdk or ansible or slow)')
 

@@ -25,6 +25,7 @@ declare -A PROGRAMS_OF=(
   [console]="chromium:chromium npm:npm"
   [manual]="ip:iproute2 curl:curl jq:jq"
   [clients]="ip:iproute2 curl:curl jq:jq npm:npm"
+  [transit]="javac:default-jdk-headless mvn:maven"
   [syscalls]="strace:strace"
   [revocation]="ip:iproute2"
   [chaos]="ip:iproute2"

@@ -84,6 +84,17 @@ def test_openssl_verifies_a_signature(root, kind, options, scheme):
         assert result == {"valid": given == message}
 
 
+def test_the_requests_of_ceph_for_sse_s3(root):
+    name, bucket = "3f2c9a1e.4151.1", {"context": b64(b'{"aws:s3:arn":"arn:aws:s3:::bucket"}')}
+    for _ in range(2):
+        root.write(f"keys/{name}", type="chacha20-poly1305", derived=True)
+    made = root.write(f"datakey/plaintext/{name}", **bucket)
+    opened = root.write(f"decrypt/{name}", ciphertext=made["ciphertext"], **bucket)
+    assert opened["plaintext"] == made["plaintext"]
+    assert root.send("POST", f"keys/{name}/config", {"deletion_allowed": True}) == (204, None)
+    assert root.send("DELETE", f"keys/{name}") == (204, None)
+
+
 def test_sops(run, root, key, tmp_path):
     (file := tmp_path / "secrets.yaml").write_text("password: hunter2\n")
     run(f"sops encrypt -i --hc-vault-transit {root.address}/v1/transit/keys/{key} secrets.yaml")

@@ -3,13 +3,14 @@
 import base64
 import json
 import os
+import pathlib
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from audit_trail import development_node
-from cluster import running
-from node import ACCOUNT, OTHER_ACCOUNT, binary
+from audit_trail import development_node, in_file
+from memory_limit import peak
+from node import OTHER_ACCOUNT, binary
 from people import new_user
 from policies import allow
 from vault_api import Vault, b64, lasting_token
@@ -78,12 +79,14 @@ def test_policies_decide_each_item_and_the_trail_has_no_secret(node, key):
     "route",
     [f"POST:{it}/{{}}" for it in ("encrypt", "decrypt", "rewrap", "sign", "verify", "hmac", "keys")]
     + ["POST:datakey/wrapped/{}", "POST:random", "POST:keys/{}/rotate", "POST:keys/{}/config"]
+    + ["POST:keys/{}/migration/parameters", "POST:keys/{}/migration/versions"]
     + ["GET:keys/{}", "DELETE:keys/{}", "LIST:keys"],
 )
 def test_every_route_needs_a_permission(node, root, key, route):
     method, path = route.split(":")
     text = root.write(f"encrypt/{key}", plaintext=DATA)["ciphertext"]
     body = {"plaintext": DATA, "input": DATA, "ciphertext": text, "signature": text}
+    body |= {"import_token": DATA, "wrapped_versions": DATA}
     bare = node.client("sts").get_session_token()["Credentials"]["SessionToken"]
     strangers = [Vault(node.endpoint, it) for it in ("", root.token[:-1], "test:test", bare)]
     for vault in (as_user(node)[1], *strangers):
@@ -165,13 +168,56 @@ def test_a_header_that_would_protect_the_reply_is_refused(root, key, header):
     assert root.send("POST", f"datakey/plaintext/{key}", {}, **{header: "60"})[0] == 400
 
 
-def test_a_revoked_token_is_over_on_every_node():
-    with running({"transit": {"account": ACCOUNT, "mounts": ["transit", "other"]}}) as cluster:
-        user, first = as_user(node := cluster.nodes[0], allow("kms:*"))
-        vaults = [Vault(one.endpoint, first.token, one.authority) for one in cluster.nodes]
-        first.write("/other/keys/k")
-        assert first.status("encrypt/k", plaintext=DATA) == 400
-        iam, named = node.client("iam"), {"UserName": user.name, "AccessKeyId": user.access_key[0]}
-        for state, status in [("Active", 200), ("Inactive", 403)] * 10:
-            iam.update_access_key(**named, Status=state)
-            assert {one.status("/other/encrypt/k", plaintext=DATA) for one in vaults} == {status}
+def test_a_revoked_token_is_over_on_every_node(cluster):
+    user, first = as_user(node := cluster.nodes[0], allow("kms:*"))
+    vaults = [Vault(one.endpoint, first.token, one.authority) for one in cluster.nodes]
+    first.write("/other/keys/k")
+    assert first.status("encrypt/k", plaintext=DATA) == 400
+    iam, named = node.client("iam"), {"UserName": user.name, "AccessKeyId": user.access_key[0]}
+    for state, status in [("Active", 200), ("Inactive", 403)] * 10:
+        iam.update_access_key(**named, Status=state)
+        assert {one.status("/other/encrypt/k", plaintext=DATA) for one in vaults} == {status}
+
+
+def test_a_disabled_key_is_used_by_no_node(cluster):
+    first = as_user(node := cluster.nodes[0], allow("kms:*"))[1]
+    vaults = [Vault(one.endpoint, first.token, one.authority) for one in cluster.nodes]
+    kms, arn = node.client(), metadata(node, first.write("keys/switched")["name"])["Arn"]
+    for change, status in [(kms.disable_key, 400), (kms.enable_key, 200)] * 10:
+        change(KeyId=arn)
+        assert {one.status("datakey/wrapped/switched") for one in vaults} == {status}
+
+
+def test_no_log_has_a_secret_even_at_the_level_trace(cluster):
+    vault = as_user(cluster.followers[0], allow("kms:*"))[1]
+    plaintext, bound = b64(os.urandom(30)), b64(os.urandom(30))
+    vault.write("keys/logged")
+    text = vault.write("encrypt/logged", plaintext=plaintext, associated_data=bound)["ciphertext"]
+    vault.write("decrypt/logged", ciphertext=text, associated_data=bound)
+    secrets = [plaintext, bound, vault.token[-64:], vault.write("random")["random_bytes"]]
+    secrets.append(vault.write("datakey/plaintext/logged")["plaintext"])
+    bad = [{"plaintext": f"{plaintext}!"}, {"plaintext": [plaintext]}, f'{{"{plaintext}'.encode()]
+    replies = [vault.send("POST", "encrypt/logged", body) for body in bad]
+    assert {status for status, _ in replies} == {400}
+    for node in cluster.nodes:
+        written = pathlib.Path(node.log.name).read_text() + json.dumps([in_file(node), replies])
+        assert " TRACE " in written or '"TRACE"' in written
+        assert not [secret for secret in secrets if secret in written]
+
+
+def test_large_requests_stay_within_the_memory_for_requests():
+    with development_node("--ephemeral", "--transit") as node:
+        address, token = node.exports["VAULT_ADDR"], node.exports["VAULT_TOKEN"]
+        Vault(address, token).write("keys/k")
+        longest = json.dumps({"plaintext": b64(bytes(LONGEST))}).encode()
+        items = json.dumps({"batch_input": [{"plaintext": b64(bytes(600))}] * 1000}).encode()
+        values = json.dumps({"plaintext": DATA, "ignored": [[]] * 4900}).encode()
+        before = peak(node)
+        with ThreadPoolExecutor(100) as pool:
+            bodies = [longest] * 300 + [values] * 300 + [items] * 20
+            replies = pool.map(
+                lambda it: Vault(address, token).send("POST", "encrypt/k", it)[0], bodies
+            )
+            assert {200} <= set(replies) <= {200, 429}
+        assert peak(node) - before < 300
+        assert Vault(address, token).send("POST", "encrypt/k", longest + bytes(1 << 19))[0] == 413
