@@ -33,6 +33,7 @@ EVERYTHING = {
         "syncBeforeReply": True,
         "s3": {"url": "s3://a/p", "region": "eu-west-1", "endpoint": "https://s3", "every": "1m"},
     },
+    "transit": {"account": "011122223333", "mounts": ["transit", "objects"]},
     "storage": {"className": "fast"},
     "service": {"type": "LoadBalancer", "annotations": {"internal": "true"}},
     "serviceAccount": {"annotations": {"role": "kms"}, "mountToken": True},
@@ -119,6 +120,13 @@ def test_the_defaults_are_the_tested_manifests():
 
 def test_settings_restart_the_pods_and_scaling_does_not():
     assert pod(render(replicas=5)) == pod(render()) != pod(render(backup={"enabled": True}))
+
+
+def test_the_transit_api_is_off_unless_it_has_an_account(everything):
+    assert "transit" not in settings(render())
+    assert settings(everything)["transit"] == EVERYTHING["transit"]
+    refused = helm("template", values={"transit": {"mounts": ["a"]}})
+    assert "requires transit.account" in refused.stderr
 
 
 def test_another_release_has_its_own_members():

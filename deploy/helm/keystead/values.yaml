@@ -58,6 +58,13 @@ security:
   requireTokenProof: null
   requirePublishPermission: null
 
+# Vault's transit API, on the port for clients.
+transit:
+  # The id of the account that has the keys, in quotes; empty turns the API off.
+  account: ""
+  # Its paths below /v1. Default: [transit].
+  mounts: []
+
 # Each pod keeps its backups on its data volume, and copies them to a directory of its own name.
 backup:
   enabled: false

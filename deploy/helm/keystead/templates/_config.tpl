@@ -66,6 +66,16 @@ s3_endpoint = {{ toJson . }}
 {{- fail "backup.s3.url and backup.claim require backup.enabled=true" }}
 {{- end }}
 {{- end }}
+{{- with .Values.transit }}
+{{- if .account }}
+
+[transit]
+account = {{ toJson .account }}
+mounts = {{ default list .mounts | toJson }}
+{{- else if .mounts }}
+{{- fail "transit.mounts requires transit.account" }}
+{{- end }}
+{{- end }}
 {{- with include "keystead.security" . }}
 
 [security]
