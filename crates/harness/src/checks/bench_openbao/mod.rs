@@ -3,7 +3,7 @@
 mod openbao;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::available_parallelism;
 
@@ -12,14 +12,15 @@ use bytes::Bytes;
 use clap::Args;
 use http::Request;
 use http_body_util::Full;
+use keystead_access::lasting_token;
 use serde_json::json;
 
 use super::CheckReport;
 use super::bench::{self, base64_plaintext, measure_http_rate};
 use super::rounds::Rounds;
 use crate::client::Client;
-use crate::node::{NO_QUOTAS, Node};
-use openbao::OpenBao;
+use crate::node::{ACCOUNT, NO_QUOTAS, Node};
+use openbao::{OpenBao, VaultApi};
 
 #[derive(Clone, Copy)]
 enum Work {
@@ -49,10 +50,16 @@ pub struct Options {
     /// The program `bao`.
     #[arg(long, value_name = "FILE")]
     openbao: PathBuf,
+    /// Send the node the same requests as OpenBao, for the first three kinds of work.
+    #[arg(long)]
+    transit: bool,
 }
 
 /// Returns one figure for each kind of work, and one for RSA beside OpenSSL.
-pub async fn run(Options { load, openbao }: &Options) -> Result<CheckReport> {
+pub async fn run(Options { load, openbao, transit }: &Options) -> Result<CheckReport> {
+    if *transit {
+        return run_transit(load, openbao).await;
+    }
     let baos = [OpenBao::start(openbao, false).await?, OpenBao::start(openbao, true).await?];
     let mut nodes = Vec::new();
     for program in load.programs() {
@@ -62,7 +69,7 @@ pub async fn run(Options { load, openbao }: &Options) -> Result<CheckReport> {
     for (name, work) in WORK {
         let mut calls = Vec::new();
         for bao in &baos {
-            calls.push(openbao_call(bao, work).await?);
+            calls.push(transit_call(&bao.api, work).await?);
         }
         for node in &nodes {
             calls.push(keystead_call(node, work).await?);
@@ -87,6 +94,27 @@ pub async fn run(Options { load, openbao }: &Options) -> Result<CheckReport> {
             let share = |program| rounds.ratio(baos.len() + program, calls.len());
             figures.push(load.with_release(|program| format!("{:.2} of its rate", share(program))));
         }
+    }
+    Ok(CheckReport { summary: figures.join("; "), violations: Vec::new() })
+}
+
+/// Compares the node's transit API with OpenBao's, which is called with its root token.
+async fn run_transit(load: &bench::Options, openbao: &Path) -> Result<CheckReport> {
+    let bao = OpenBao::start(openbao, false).await?;
+    let program = load.programs().next().context("no program")?;
+    let settings = format!("{NO_QUOTAS}[transit]\naccount = \"{ACCOUNT}\"\n");
+    let node = Node::start_with_config(program, &settings).await?;
+    let target = node.target();
+    let token = lasting_token::of_access_key(&target.access_key_id, &target.secret_access_key);
+    let api = VaultApi { address: target.address, token };
+    let mut figures = Vec::new();
+    for (name, work) in WORK.into_iter().filter(|(_, work)| !matches!(work, Work::Sign(_))) {
+        let calls = [transit_call(&bao.api, work).await?, transit_call(&api, work).await?];
+        let rounds = Rounds::measure(load.rounds, calls.len(), async |at| {
+            measure_http_rate(calls[at].0, &calls[at].1, load).await.context(name)
+        })
+        .await?;
+        figures.push(format!("{:.0}/s, {:.1} times", rounds.median(1), rounds.ratio(1, 0)));
     }
     Ok(CheckReport { summary: figures.join("; "), violations: Vec::new() })
 }
@@ -126,7 +154,7 @@ async fn keystead_call(node: &Node, work: Work) -> Result<Call> {
     Ok((target.address, target.signed_kms_request(operation, input.to_string().into(), &[])?))
 }
 
-async fn openbao_call(bao: &OpenBao, work: Work) -> Result<Call> {
+async fn transit_call(bao: &VaultApi, work: Work) -> Result<Call> {
     // Each key has the name of its type.
     let key = if let Work::Sign([.., kind]) = work { kind } else { "aes256-gcm96" };
     bao.call(&format!("transit/keys/{key}"), &json!({ "type": key })).await?;

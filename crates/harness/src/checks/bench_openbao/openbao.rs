@@ -1,4 +1,4 @@
-//! An OpenBao server with the transit engine.
+//! An OpenBao server with the transit engine, and a client of its API.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -20,9 +20,14 @@ const ROOT_TOKEN: &str = "root";
 const POLICY: &str = r#"path "transit/*" { capabilities = ["create", "update"] }"#;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) struct OpenBao {
+/// Vault's API, of OpenBao or of a node.
+pub(super) struct VaultApi {
     pub address: SocketAddr,
-    token: String,
+    pub token: String,
+}
+
+pub(super) struct OpenBao {
+    pub api: VaultApi,
     // Declared before `folder`, so that the process is killed before the folder is deleted.
     process: Process,
     folder: TempDir,
@@ -47,11 +52,13 @@ impl OpenBao {
         let argv = [program.into()].into_iter().chain(arguments.split(' ').map(Into::into));
         let mut process = Process::new(argv.collect(), folder.path());
         process.start()?;
-        let token = ROOT_TOKEN.to_owned();
-        let mut bao = Self { address, token, process, folder };
+        let api = VaultApi { address, token: ROOT_TOKEN.to_owned() };
+        let mut bao = Self { api, process, folder };
 
         let deadline = Instant::now() + START_TIMEOUT;
-        while let Err(error) = bao.call("sys/mounts/transit", &json!({ "type": "transit" })).await {
+        while let Err(error) =
+            bao.api.call("sys/mounts/transit", &json!({ "type": "transit" })).await
+        {
             let may_start = bao.process.is_alive() && Instant::now() < deadline;
             ensure!(may_start, "OpenBao does not start: {error:#}\n{}", bao.process.log_tail());
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -59,12 +66,19 @@ impl OpenBao {
         if !is_guarded {
             return Ok(bao);
         }
-        bao.call("sys/policies/acl/transit", &json!({ "policy": POLICY })).await?;
-        let created = bao.call("auth/token/create", &json!({ "policies": ["transit"] })).await?;
-        bao.token = created["auth"]["client_token"].as_str().context("no token")?.to_owned();
+        bao.api.call("sys/policies/acl/transit", &json!({ "policy": POLICY })).await?;
+        let created =
+            bao.api.call("auth/token/create", &json!({ "policies": ["transit"] })).await?;
+        bao.api.token = created["auth"]["client_token"].as_str().context("no token")?.to_owned();
         Ok(bao)
     }
 
+    pub(super) fn audit_bytes(&self) -> Result<u64> {
+        Ok(fs::metadata(self.folder.path().join("audit.json"))?.len())
+    }
+}
+
+impl VaultApi {
     pub(super) fn request(&self, path: &str, input: &Value) -> Result<Request<Full<Bytes>>> {
         let request = Request::post(format!("/v1/{path}"))
             .header("host", self.address.to_string())
@@ -79,9 +93,5 @@ impl OpenBao {
     async fn send(&self, request: Request<Full<Bytes>>) -> Result<Value> {
         let reply = Client::new(Target::new(self.address, "", None)).send(request).await?;
         if reply.status == 204 { Ok(Value::Null) } else { reply.output() }
-    }
-
-    pub(super) fn audit_bytes(&self) -> Result<u64> {
-        Ok(fs::metadata(self.folder.path().join("audit.json"))?.len())
     }
 }
