@@ -110,6 +110,36 @@ def test_a_repeat_adds_later_versions_but_not_retired_ones(node, root, bao):
     assert (key["min_decryption_version"], key["auto_rotate_period"]) == (2, 90 * 86400)
 
 
+def test_many_versions_move_also_beside_the_sources_key_for_imports(node, root, bao):
+    bao.write("keys/old", exportable=True)
+    made = [{"ciphertext": encrypt(bao, "old")}]
+    while len(made) < 205:
+        bao.write("keys/old/rotate")
+        made.append({"ciphertext": encrypt(bao, "old")})
+    assert bao.send("GET", "wrapping_key")[0] == 200
+    done = migrate(bao, node.shell(), "--yes")
+    assert done.returncode == 0, done.stdout + done.stderr
+    opened = root.write("decrypt/old", batch_input=made)["batch_results"]
+    assert [one["plaintext"] for one in opened] == [DATA] * 205
+
+
+def test_a_repeat_names_what_keeps_the_copy_from_decrypting(node, root, bao):
+    bao.write("keys/stopped", exportable=True)
+    assert migrate(bao, node.shell(), "--yes").returncode == 0
+    kms = node.client()
+    arn = kms.describe_key(KeyId="alias/transit/stopped")["KeyMetadata"]["Arn"]
+    bao.write("keys/stopped/rotate")
+    bao.write("keys/stopped/config", min_decryption_version=2)
+    _, reply = root.send("POST", "decrypt/stopped", {"ciphertext": encrypt(bao, "stopped")})
+    assert "no version 2 from Vault" in reply["errors"][0]
+    assert "may be the copy of another key" in migrate(bao, node.shell(), "--yes").stdout
+    kms.disable_key(KeyId=arn)
+    assert "the key here is Disabled" in migrate(bao, node.shell(), "--yes").stdout
+    kms.schedule_key_deletion(KeyId=arn)
+    done = migrate(bao, node.shell(), "--yes")
+    assert done.returncode == 1 and "the key here is PendingDeletion" in done.stdout
+
+
 def test_the_plan_names_each_key_that_cannot_move(node, root, bao):
     for name in ("twice", "denied", "signs-here", "fine"):
         bao.write(f"keys/{name}", exportable=True)
@@ -140,6 +170,7 @@ def test_the_plan_names_each_key_that_cannot_move(node, root, bao):
     assert "config exportable=true" in planned.stdout and "4 of 6 keys" in done.stderr
     assert decrypts(root, "fine", encrypt(bao, "fine"))
     assert root.send("GET", "keys/denied")[0] == 404
+    assert migrate(reader, node.shell(), "--yes", "--key=signer").returncode == 1
 
 
 @pytest.mark.parametrize(

@@ -148,3 +148,8 @@ def test_a_bad_login_names_its_cause_and_is_recorded(member, body, cause):
     assert status == 400 and cause in reply["errors"][0]
     records = json.dumps(in_file(member)[before:])
     assert "errorCode" in records and "SECRET" not in records + reply["errors"][0]
+
+
+def test_a_password_is_refused_by_name(member):
+    with pytest.raises(hvac.exceptions.InvalidRequest, match="passwords are not supported"):
+        client(member).auth.userpass.login("ann", "hunter2")

@@ -73,8 +73,8 @@ impl<'a> Call<'a> {
     }
 
     pub fn key_name<'n>(&self, mount: &str, name: &'n str) -> Result<KeyName<'n>, Fault> {
-        let text =
-            "unsupported path: a key's name has letters, digits and _, and inside also - and .";
+        let text = "unsupported path: a key's name has letters, digits and _, and inside also - and . \
+                    With the name of the mount, it has at most 249 characters";
         let alias = alias_of(mount, name).ok_or_else(|| Fault::new(404, text))?;
         let (region, account) = (self.services.region.name().clone(), self.services.mounts.account);
         let alias_arn = AliasArn { region, account, name: alias.clone() }.to_string();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use keystead_access::context::VaultCiphertext;
-use keystead_api::Error;
+use keystead_api::ErrorCode;
 use keystead_crypto::blob::ParsedBlob;
 use keystead_kms::Input;
 use keystead_kms::operations::Operation;
@@ -18,8 +18,18 @@ use crate::versioned;
 pub(crate) struct Ciphertext {
     pub bytes: Bytes,
     binding: Binding,
-    /// Set if it has Vault's format.
-    vault_version: Option<u32>,
+    writer: Writer,
+}
+
+enum Writer {
+    Keystead,
+    Vault {
+        version: u32,
+    },
+    /// It does not have our header, and the key has no such version from Vault.
+    Unknown {
+        version: u32,
+    },
 }
 
 impl Ciphertext {
@@ -35,7 +45,7 @@ impl Ciphertext {
         // Vault's random nonce can look like our header, but it cannot also have the id of a key.
         let named = ParsedBlob::parse(&bytes).ok().map(|blob| blob.key_id());
         if named.is_some_and(|id| call.services.region.view().key(&id).is_some()) {
-            return Ok(Self { bytes, binding, vault_version: None });
+            return Ok(Self { bytes, binding, writer: Writer::Keystead });
         }
         // The View above may lack a key that is very new.
         let key = Box::pin(call.peek(key)).await?.filter(|key| Some(key.id) != named);
@@ -44,7 +54,12 @@ impl Ciphertext {
             // Vault has ignored the context, so no policy may rely on what the caller claims.
             binding.context.clear();
         }
-        Ok(Self { bytes, binding, vault_version: material.map(|_| version) })
+        let writer = match (material, named) {
+            (Some(_), _) => Writer::Vault { version },
+            (None, Some(_)) => Writer::Keystead,
+            (None, None) => Writer::Unknown { version },
+        };
+        Ok(Self { bytes, binding, writer })
     }
 
     /// Returns the pairs that the decryption will prove.
@@ -57,12 +72,32 @@ impl Ciphertext {
         self,
         call: &Call<'_>,
         input: Input<O::Input>,
-    ) -> Result<O::Output, Error> {
-        let Some(version) = self.vault_version else { return call.invoke::<O>(input).await };
-        let Binding { context, associated_data } = self.binding;
-        let mut request = call.context_for_record()?;
-        request.vault_ciphertext =
-            Some(Box::new(VaultCiphertext { version, context, associated_data }));
-        Box::pin(call.services.kms.invoke::<O>(&request, input)).await.result
+    ) -> Result<O::Output, Fault> {
+        match self.writer {
+            Writer::Keystead => Ok(call.invoke::<O>(input).await?),
+            Writer::Vault { version } => {
+                let Binding { context, associated_data } = self.binding;
+                let mut request = call.context_for_record()?;
+                request.vault_ciphertext =
+                    Some(Box::new(VaultCiphertext { version, context, associated_data }));
+                Ok(Box::pin(call.services.kms.invoke::<O>(&request, input)).await.result?)
+            }
+            // The call fails, but it checks the caller and writes the audit record.
+            Writer::Unknown { version } => call
+                .invoke::<O>(input)
+                .await
+                .map_err(|error| name_missing_version(error.into(), version)),
+        }
     }
+}
+
+fn name_missing_version(fault: Fault, version: u32) -> Fault {
+    if fault.code != Some(ErrorCode::InvalidCiphertextException) {
+        return fault;
+    }
+    let message = format!(
+        "invalid ciphertext: Keystead did not write it, and the key has no version {version} from Vault; \
+         `keystead migrate` adds those"
+    );
+    Fault { message, ..fault }
 }

@@ -87,7 +87,7 @@ pub async fn serve(
         let (verb, mut fields) = read(services, head, &body?)?;
         let output = match path[..] {
             _ if is_login && verb == Verb::Write => {
-                Box::pin(sign_in::log_in(&call, &mut fields)).await
+                Box::pin(sign_in::log_in(&call, &path, &mut fields)).await
             }
             _ if is_login => Err(wrong_method()),
             ["auth", "token", route] => {

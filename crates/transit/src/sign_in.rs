@@ -28,10 +28,20 @@ struct Login {
 }
 
 pub(crate) fn is_login(path: &[&str]) -> bool {
-    matches!(path, ["auth", _, .., "login"])
+    matches!(path, ["auth", _, .., "login"] | ["auth", _, .., "login", _])
 }
 
-pub(crate) async fn log_in(call: &Call<'_>, fields: &mut Fields) -> Result<Output, Fault> {
+pub(crate) async fn log_in(
+    call: &Call<'_>,
+    path: &[&str],
+    fields: &mut Fields,
+) -> Result<Output, Fault> {
+    // Such a path ends with the name of a user.
+    if path.last() != Some(&"login") {
+        return Err(Fault::invalid(
+            "passwords are not supported: use a JWT, an AppRole or a certificate",
+        ));
+    }
     let login = match (fields.word("jwt")?, fields.word("role_id")?, call.services.certificate) {
         (Some(token), None, _) => with_token(call, token, fields).await?,
         (None, Some(id), _) => with_access_key(&id, fields)?,

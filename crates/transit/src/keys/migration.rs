@@ -2,7 +2,6 @@
 
 use base64_simd::STANDARD;
 use keystead_api::kms;
-use keystead_kms::Input;
 use keystead_kms::operations::vault_import::{GetParametersForVaultImport, ImportVaultVersions};
 use serde_json::json;
 
@@ -41,7 +40,6 @@ pub(crate) async fn import(
         expiration_model: Some(kms::ExpirationModelType::KeyMaterialDoesNotExpire.into()),
         ..Default::default()
     };
-    let input = Input::WithAnyLength(input, |input| &mut input.encrypted_key_material);
     call.invoke::<ImportVaultVersions>(input).await?;
     Ok(describe(&name, &*stored(call, &key.id.to_string())?, None))
 }

@@ -8,7 +8,7 @@ use keystead_kms::operations::describe_key::DescribeKey;
 use keystead_kms::operations::get_public_key::GetPublicKey;
 use keystead_kms::operations::list_aliases::ListAliases;
 use keystead_state::{Key, Material};
-use keystead_types::{KeySpec, KeyUsage};
+use keystead_types::{KeySpec, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
 use crate::call::{Call, KeyName, Output};
@@ -106,6 +106,9 @@ pub(super) fn describe(name: &KeyName<'_>, key: &Key, public_key: Option<String>
     let migrated = Vec::from_iter(key.materials.iter().filter_map(|it| it.vault_version));
     if !migrated.is_empty() {
         data["migrated_versions"] = json!(migrated);
+    }
+    if key.state != KeyState::Enabled {
+        data["key_state"] = key.state.as_str().into();
     }
     data.into()
 }

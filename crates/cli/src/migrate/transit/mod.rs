@@ -10,9 +10,9 @@ use base64::engine::general_purpose::STANDARD;
 use keystead_access::{lasting_token, token_proof};
 use keystead_aws_client::transport::tls_config;
 use keystead_aws_client::{Client, json_string_field};
-use keystead_crypto::import::{self, WrappingAlgorithm};
+use keystead_crypto::import::{WrappingAlgorithm, wrap};
 use keystead_crypto::public_key::PublicKey;
-use keystead_crypto::vault;
+use keystead_crypto::vault::{self, VaultKey};
 use keystead_types::KeySpec;
 use serde_json::json;
 
@@ -23,6 +23,8 @@ use api::{Api, refusal_status};
 use plan::{Action, Step};
 use source::Source;
 
+/// Wrapped key material has at most 6,144 bytes.
+const VERSIONS_PER_CALL: usize = 100;
 const EFFECT: &str = "The old versions will only decrypt. New ciphertexts have Keystead's format, which the \
     old service cannot read.\nVault's policies are not copied. The source is only read.";
 
@@ -127,14 +129,19 @@ async fn copy(source: &Source, target: &Api, step: &Step) -> Result<()> {
         let settings = json!({ "auto_rotate_period": key.usable_rotation_seconds() });
         target.write(&format!("keys/{name}"), &settings).await.context("create it")?;
     }
-    let import = async {
-        let given = target.write(&format!("keys/{name}/migration/parameters"), &json!({})).await?;
-        let public_key = STANDARD.decode(json_string_field(&given, "public_key"))?;
-        let public_key = PublicKey::parse(KeySpec::Rsa3072, &public_key)?;
-        let bundle = vault::encode_bundle(&versions);
-        let wrapped = import::wrap(&public_key, WrappingAlgorithm::AesKeyWrapSha256, &bundle)?;
-        let input = json!({ "import_token": given["import_token"], "wrapped_versions": STANDARD.encode(wrapped) });
-        target.write(&format!("keys/{name}/migration/versions"), &input).await
-    };
-    import.await.map(drop).context("give the key here its old versions")
+    import(target, name, &versions).await.context("give the key here its old versions")
+}
+
+async fn import(target: &Api, name: &str, versions: &[(u64, VaultKey)]) -> Result<()> {
+    let given = target.write(&format!("keys/{name}/migration/parameters"), &json!({})).await?;
+    let public_key = STANDARD.decode(json_string_field(&given, "public_key"))?;
+    let public_key = PublicKey::parse(KeySpec::Rsa3072, &public_key)?;
+    for some in versions.chunks(VERSIONS_PER_CALL) {
+        let bundle = vault::encode_bundle(some);
+        let wrapped = wrap(&public_key, WrappingAlgorithm::AesKeyWrapSha256, &bundle)?;
+        let (token, wrapped) = (&given["import_token"], STANDARD.encode(wrapped));
+        let input = json!({ "import_token": token, "wrapped_versions": wrapped });
+        target.write(&format!("keys/{name}/migration/versions"), &input).await?;
+    }
+    Ok(())
 }

@@ -74,6 +74,8 @@ pub(super) async fn make(source: &Source, target: &Api, selected: &[String]) -> 
                 return Err(error.context(format!("read the key {name} of the old service")));
             }
         };
+        let is_asked_for = action == Action::Skip && !selected.is_empty();
+        let action = if is_asked_for { Action::Refused } else { action };
         steps.push(Step { name, key, action, notes });
     }
     Ok(steps)
@@ -141,13 +143,20 @@ fn compare(key: &SourceKey, here: &Value) -> Decision {
             "the key of this name here has the versions of another key",
         );
     }
-    match key.versions.len() - known.count() {
+    let shared = known.count();
+    let (action, mut notes) = match key.versions.len() - shared {
         0 => (Action::Keep, Vec::new()),
         _ if migrated.is_empty() => {
             because(Action::Add, "a key has the name here; it gets the old versions")
         }
+        _ if shared == 0 => because(
+            Action::Add,
+            "the key here has none of these versions, so it may be the copy of another key",
+        ),
         lacking => because(Action::Add, format!("the copy lacks {lacking} of them")),
-    }
+    };
+    notes.extend(here["key_state"].as_str().map(|state| format!("the key here is {state}")));
+    (if here["soft_deleted"] == true { Action::Refused } else { action }, notes)
 }
 
 fn rotation_note(key: &SourceKey) -> Option<String> {

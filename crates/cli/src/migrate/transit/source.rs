@@ -107,7 +107,10 @@ impl Source {
 
     pub async fn names(&self) -> Result<Vec<String>> {
         let Some(mut listed) = self.0.read("keys?list=true").await? else { return Ok(Vec::new()) };
-        serde_json::from_value(listed["keys"].take()).context("the list of keys is malformed")
+        let names: Vec<String> = serde_json::from_value(listed["keys"].take())
+            .context("the list of keys is malformed")?;
+        // The source keeps its own key for imports in the folder `import/`.
+        Ok(names.into_iter().filter(|name| !name.ends_with('/')).collect())
     }
 
     pub async fn key(&self, name: &str) -> Result<Option<SourceKey>> {
