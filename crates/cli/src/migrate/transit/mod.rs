@@ -113,8 +113,7 @@ async fn execute(source: &Source, target: &Api, steps: &[Step]) -> Result<usize>
                 print_escaped(&format!("failed  {}: {error:#}", step.name))?;
             }
             Err(error) => {
-                let what =
-                    format!("{} may or may not be copied; repeat the command to go on", step.name);
+                let what = format!("stopped at {}; repeat the command to go on", step.name);
                 return Err(error.context(what));
             }
         }
@@ -129,7 +128,8 @@ async fn copy(source: &Source, target: &Api, step: &Step) -> Result<()> {
         let settings = json!({ "auto_rotate_period": key.usable_rotation_seconds() });
         target.write(&format!("keys/{name}"), &settings).await.context("create it")?;
     }
-    import(target, name, &versions).await.context("give the key here its old versions")
+    let imported = import(target, name, &versions).await;
+    imported.context("the key exists here, but may lack old versions; the import failed")
 }
 
 async fn import(target: &Api, name: &str, versions: &[(u64, VaultKey)]) -> Result<()> {
