@@ -12,6 +12,7 @@ from cluster import running
 from node import ACCOUNT, OTHER_ACCOUNT
 from people import new_user
 from policies import allow, deny
+from reviewing import reviewed
 from test_canaries import files, forms
 from vault_api import Vault, b64, lasting_token, migrate
 
@@ -121,6 +122,7 @@ def test_many_versions_move_also_beside_the_sources_key_for_imports(node, root, 
     assert done.returncode == 0, done.stdout + done.stderr
     opened = root.write("decrypt/old", batch_input=made)["batch_results"]
     assert [one["plaintext"] for one in opened] == [DATA] * 205
+    assert reviewed(node, "GetKeyDetails", KeyId="alias/transit/old")["Key"]["VaultVersions"] == 205
 
 
 def test_a_repeat_names_what_keeps_the_copy_from_decrypting(node, root, bao):

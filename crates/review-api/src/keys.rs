@@ -83,6 +83,8 @@ crate::messages! {
         pub grants: Option<Grants>,
         /// The times of the latest rotations, newest first.
         pub rotations: Option<Vec<u64>>,
+        /// How many versions came from Vault, if any did.
+        pub vault_versions: Option<usize>,
         /// The caller's actions on the key, in requests without optional parameters.
         pub allowed: Vec<String>,
     }

@@ -37,6 +37,7 @@ pub(super) fn details(
             .collect(),
     });
     let rotations = key.materials.iter().rev().filter_map(|material| Some(material.rotation?.at.0));
+    let vault_versions = key.materials.iter().filter(|it| it.vault_version.is_some()).count();
     // An operator reads everything, and changes nothing.
     let of_kms = actions::all_actions()
         .map(|action| action.name)
@@ -51,6 +52,8 @@ pub(super) fn details(
     let details = api::KeyDetails {
         tags: may("kms:ListResourceTags").then(|| tags.collect()),
         rotations: may("kms:ListKeyRotations").then(|| rotations.take(MAX_LISTED).collect()),
+        vault_versions: (vault_versions > 0 && may("kms:ListKeyRotations"))
+            .then_some(vault_versions),
         summary,
         policy,
         grants,
