@@ -144,11 +144,11 @@ fn verify_credentials(
             let signer = SignerLookup { region, view, time: request.arrived_at };
             verify_signature(&signed.as_request(), &signer, service, other_regions)
         }
-        Credentials::AccessKey { id, secret } => {
-            verify_access_key(region, view, id, |known| constant_time_eq(known, secret.as_bytes()))
-        }
+        Credentials::AccessKey { id, secret } => verify_access_key(view, id, |key| {
+            Ok(constant_time_eq(&region.decrypt_access_key_secret(key)?, secret.as_bytes()))
+        }),
         Credentials::LastingToken { id, proof } => {
-            verify_access_key(region, view, id, |known| lasting_token::is_valid(proof, known))
+            verify_access_key(view, id, |key| lasting_token::is_valid(proof, key, region))
         }
         Credentials::SessionToken { token, proof } => {
             verify_session_token(request, region, view, token, proof.as_deref().map(String::as_str))
@@ -267,14 +267,12 @@ impl SignerLookup<'_> {
 }
 
 fn verify_access_key(
-    region: &RegionServer,
     view: &View,
     id: &str,
-    knows_secret: impl FnOnce(&[u8]) -> bool,
+    knows_secret: impl FnOnce(&AccessKey) -> Result<bool, Error>,
 ) -> Result<Caller, AuthenticationError> {
     let credential = active_access_key(view, id)?;
-    let expected = region.decrypt_access_key_secret(credential)?;
-    if knows_secret(&expected) {
+    if knows_secret(credential)? {
         Ok(access_key_caller(view, credential)?)
     } else {
         Err(Rejection::InvalidToken.into())

@@ -2,7 +2,10 @@
 //!
 //! The proof is derived from the secret, so the token cannot sign a request to AWS's API.
 
+use keystead_api::Error;
 use keystead_crypto::{constant_time_eq, digest};
+use keystead_region::region::RegionServer;
+use keystead_state::AccessKey;
 
 const PREFIX: &str = "ks.";
 const HMAC_INPUT: &[u8] = b"keystead transit token";
@@ -16,8 +19,16 @@ pub fn split(token: &str) -> Option<(&str, &str)> {
     token.strip_prefix(PREFIX)?.rsplit_once('.')
 }
 
-pub(crate) fn is_valid(given: &str, secret: &[u8]) -> bool {
-    constant_time_eq(proof(secret).as_bytes(), given.as_bytes())
+pub(crate) fn is_valid(
+    given: &str,
+    credential: &AccessKey,
+    region: &RegionServer,
+) -> Result<bool, Error> {
+    let expected = region.token_digests.get(credential, || {
+        let secret = region.decrypt_access_key_secret(credential)?;
+        Ok(digest::sha256(proof(&secret).as_bytes()))
+    })?;
+    Ok(constant_time_eq(&expected, &digest::sha256(given.as_bytes())))
 }
 
 fn proof(secret: &[u8]) -> String {

@@ -26,5 +26,6 @@ mod signing_keys;
 pub mod slow_work;
 mod strict_archive;
 pub mod throttle;
+mod token_digests;
 pub mod uses;
 pub mod watched;

@@ -25,6 +25,7 @@ use crate::session_cache::SessionCache;
 use crate::signing_keys::SigningKeys;
 use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
+use crate::token_digests::TokenDigests;
 use crate::uses::{IdentityUseTracker, KeyUseTracker};
 
 const MATERIAL_CACHE_CAPACITY: usize = 10_000;
@@ -36,6 +37,7 @@ pub struct RegionServer {
     keyring: Arc<Keyring>,
     pub(crate) material_cache: MaterialCache,
     pub signing_keys: SigningKeys,
+    pub token_digests: TokenDigests,
     pub sessions: SessionCache,
     /// Threads for slow key generation, such as RSA.
     pub key_generation_pool: SlowWorkPool,
@@ -108,6 +110,7 @@ impl RegionServer {
             keyring,
             material_cache: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
             signing_keys: SigningKeys::new(),
+            token_digests: TokenDigests::new(),
             sessions: SessionCache::new(),
             key_generation_pool: SlowWorkPool::in_background(),
             key_uses: KeyUseTracker::new(),

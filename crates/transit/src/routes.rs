@@ -1,5 +1,7 @@
 //! Selects the route of a request, and writes the reply.
 
+use std::io::Write;
+
 use bytes::Bytes;
 use http::request::Parts;
 use keystead_access::context::RequestContext;
@@ -20,6 +22,7 @@ const PROTOCOL: &str = "transit";
 /// To ignore one of these would send a secret in clear, or use another tenant's key.
 const REFUSED_HEADERS: [&str; 2] = ["x-vault-wrap-ttl", "x-vault-namespace"];
 const MAX_SEGMENTS: usize = 8;
+const USUAL_REPLY_BYTES: usize = 512;
 
 pub struct Reply {
     pub status: u16,
@@ -38,10 +41,19 @@ impl Reply {
             Output::Data(status, data) => (status, data, Value::Null),
             Output::Auth(auth) => (200, Value::Null, auth),
         };
+        let mut body = Vec::with_capacity(USUAL_REPLY_BYTES);
+        // A vector takes all bytes, and each of these values can be written.
+        let _ = write!(body, r#"{{"request_id":"{id}","lease_id":"","renewable":false,"#);
         let warnings = json!(warning.map(|text| [text]));
-        let body = format!(
-            r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":{warnings},"auth":{auth}}}"#
-        );
+        for (before, value) in [
+            (r#""lease_duration":0,"data":"#, &data),
+            (r#","wrap_info":null,"warnings":"#, &warnings),
+            (r#","auth":"#, &auth),
+        ] {
+            body.extend_from_slice(before.as_bytes());
+            let _ = serde_json::to_writer(&mut body, value);
+        }
+        body.push(b'}');
         Self { status, body: body.into() }
     }
 
