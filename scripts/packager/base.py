@@ -8,9 +8,11 @@ import io
 import posixpath
 import re
 import tarfile
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from .architectures import Architecture, native
 from .tools import Failure, run, text
 from .tree import DIRECTORY, Entry, Tree
 
@@ -32,25 +34,55 @@ class Package:
         return email.message_from_string(self.control).get(field, "")
 
 
-def packages(folder: Path, names: str = WANTED) -> list[Package]:
+def packages(
+    folder: Path, names: str = WANTED, architecture: Architecture | None = None
+) -> list[Package]:
     """The wanted packages and their libraries. Downloads those that the folder lacks."""
+    architecture = architecture or native()
     folder.mkdir(parents=True, exist_ok=True)
+
+    def files(name: str) -> list[Path]:
+        return [
+            *folder.glob(f"{name}_*_{architecture.name}.deb"),
+            *folder.glob(f"{name}_*_all.deb"),
+        ]
+
     found: dict[str, Package] = {}
     wanted = set(names.split())
-    while new := sorted(wanted - found.keys()):
-        if missing := [name for name in new if not any(folder.glob(f"{name}_*.deb"))]:
-            try:
-                run("apt-get", "download", *missing, cwd=folder)
-            except Failure as failure:
-                raise Failure(f"{failure}\nRun `apt-get update`, then start again.") from None
-        for name in new:
-            file, *others = folder.glob(f"{name}_*.deb")
-            if others:
-                raise Failure(f"{folder} has several versions of {name}; keep one")
-            package = found[name] = Package(file, text("dpkg-deb", "--field", file))
-            needs = f",{package['Pre-Depends']},{package['Depends']}"
-            wanted |= set(re.findall(r", ?(lib[\w.+-]+|zlib1g|gcc-\d+-base)", needs))
+    with tempfile.TemporaryDirectory() as lists:
+        while new := sorted(wanted - found.keys()):
+            if missing := [name for name in new if not files(name)]:
+                download(missing, architecture, folder, Path(lists))
+            for name in new:
+                file, *others = files(name)
+                if others:
+                    raise Failure(f"{folder} has several versions of {name}; keep one")
+                package = found[name] = Package(file, text("dpkg-deb", "--field", file))
+                needs = f",{package['Pre-Depends']},{package['Depends']}"
+                wanted |= set(re.findall(r", ?(lib[\w.+-]+|zlib1g|gcc-\d+-base)", needs))
     return [found[name] for name in sorted(found)]
+
+
+def download(names: list[str], architecture: Architecture, folder: Path, lists: Path) -> None:
+    """For another architecture, apt keeps its lists in `lists`: the system's stay as they are."""
+    if architecture.is_native:
+        try:
+            run("apt-get", "download", *names, cwd=folder)
+        except Failure as failure:
+            raise Failure(f"{failure}\nRun `apt-get update`, then start again.") from None
+        return
+    settings = {
+        "APT::Architecture": architecture.name,
+        "APT::Architectures": architecture.name,
+        "APT::Update::Error-Mode": "any",
+        "Dir::State::Lists": lists,
+        "Dir::State::status": "/dev/null",
+        "Dir::Cache": lists,
+    }
+    apt = ["apt-get", *(f"--option={name}={value}" for name, value in settings.items())]
+    if not any(lists.iterdir()):
+        run(*apt, "update")
+    run(*apt, "download", *names, cwd=folder)
 
 
 def system(base: list[Package]) -> Tree:

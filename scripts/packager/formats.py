@@ -7,16 +7,7 @@ import tempfile
 from pathlib import Path
 
 from . import versions
-from .release import (
-    ARCHITECTURE,
-    COMPLETIONS,
-    DESCRIPTION,
-    LICENSE,
-    MACHINE,
-    SUMMARY,
-    Release,
-    source,
-)
+from .release import COMPLETIONS, DESCRIPTION, LICENSE, SUMMARY, Release, source
 from .tools import ROOT, run
 from .tree import Entry, Tree, compressed, tar, under, write
 
@@ -40,7 +31,7 @@ def archive(release: Release, output: Path) -> None:
         "keystead.toml": source("deploy/packages/keystead.toml"),
         "create-user": source("deploy/packages/before-install", 0o755),
     }
-    name = f"{release.name}-{release.version}-{MACHINE}-linux"
+    name = f"{release.name}-{release.version}-{release.architecture.machine}-linux"
     files = under(name, prefix(release) | under("share/keystead", examples))
     (output / f"{name}.tar.gz").write_bytes(compressed(tar(files, release.time), release.level))
 
@@ -55,7 +46,7 @@ def deb(release: Release, output: Path) -> None:
     control = {
         "Package": release.name,
         "Version": versions.for_system(release.version),
-        "Architecture": ARCHITECTURE,
+        "Architecture": release.architecture.name,
         "Maintainer": "The Keystead developers",
         "Installed-Size": str(sum(map(len, contents.values())) // 1024),
         "Pre-Depends": "passwd",
@@ -97,6 +88,7 @@ def rpm(release: Release, output: Path) -> None:
         "%files",
         "%defattr(-,root,root)",
         "%dir /usr/share/doc/keystead",
+        *["%dir /usr/share/keystead"] * ("usr/share/keystead/tpm.conf" in files),
         *("%config(noreplace) " * (path == CONFIGURATION) + f"/{path}" for path in sorted(files)),
     ]
     with tempfile.TemporaryDirectory() as work:
@@ -114,6 +106,7 @@ def rpm(release: Release, output: Path) -> None:
             "use_source_date_epoch_as_buildtime": "1",
         }
         options = [f"--define={name} {value}" for name, value in macros.items()]
+        options.append(f"--target={release.architecture.machine}-linux")
         run("rpmbuild", "-bb", *options, spec, SOURCE_DATE_EPOCH=str(release.time))
         [made] = Path(work).glob("RPMS/*/*.rpm")
         shutil.move(made, output)
@@ -126,7 +119,7 @@ def wheel(release: Release, output: Path) -> None:
     system = "linux" if release.needs_libstdcxx else f"manylinux_{release.glibc.replace('.', '_')}"
     about = {"Name": release.name, "Version": version, "Summary": SUMMARY, "License": LICENSE}
     form = {"Generator": "keystead", "Root-Is-Purelib": "false"}
-    form["Tag"] = f"py3-none-{system}_{MACHINE}"
+    form["Tag"] = f"py3-none-{system}_{release.architecture.machine}"
     files = under(f"{name}.data/data/share", release.shared) | {
         f"{name}.data/scripts/keystead": release.executable,
         f"{name}.dist-info/METADATA": fields({"Metadata-Version": "2.1"} | about),

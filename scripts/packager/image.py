@@ -7,30 +7,66 @@ from pathlib import Path
 from typing import Any
 
 from .formats import prefix
-from .release import ARCHITECTURE, LICENSE, SUMMARY, Release, source
+from .release import LICENSE, SUMMARY, Release, source
 from .tools import ROOT
 from .tree import Entry, Tree, compressed, tar, under
 
 TYPE = "application/vnd.oci.image"
 LABEL = "org.opencontainers.image"
+Descriptor = dict[str, Any]
 
 
-def image(release: Release, system: Tree, output: Path) -> None:
-    """Two images that differ only in how they start. Of their two layers, that of the system has
-    no time, so that versions share it."""
-    files: Tree = {}
+class Layout:
+    """The files of an archive."""
 
-    def blob(kind: str, data: bytes) -> dict[str, Any]:
+    def __init__(self) -> None:
+        self.files: Tree = {"oci-layout": Entry(encoded({"imageLayoutVersion": "1.0.0"}))}
+        # By repository.
+        self.manifests: dict[str, Descriptor] = {}
+
+    def blob(self, kind: str, data: bytes) -> Descriptor:
         descriptor = {"mediaType": f"{TYPE}.{kind}", "digest": digest(data), "size": len(data)}
-        files[path_of(descriptor)] = Entry(data)
+        self.files[path_of(descriptor)] = Entry(data)
         return descriptor
 
+    def write(self, release: Release, file: Path) -> None:
+        named = [
+            manifest | {"annotations": names(repository, tag)}
+            for repository, manifest in self.manifests.items()
+            for tag in (release.version, "latest")
+        ]
+        index = Entry(encoded({"schemaVersion": 2, "manifests": named}))
+        file.write_bytes(tar(self.files | {"index.json": index}, release.time))
+
+
+def index(release: Release, layouts: list[Layout], output: Path) -> None:
+    """The images of several architectures under one name, for a registry. A text file has the
+    digests by which users can pull them."""
+    merged = Layout()
+    for layout in layouts:
+        merged.files |= {path: it for path, it in layout.files.items() if path.startswith("blobs/")}
+    for repository in layouts[0].manifests:
+        parts = {"schemaVersion": 2, "mediaType": f"{TYPE}.index.v1+json"}
+        manifests = [layout.manifests[repository] for layout in layouts]
+        listed = encoded(parts | {"manifests": manifests})
+        merged.manifests[repository] = merged.blob("index.v1+json", listed)
+    name = f"{release.name}-{release.version}"
+    merged.write(release, output / f"{name}.index.tar")
+    digests = (f"{repository}@{it['digest']}\n" for repository, it in merged.manifests.items())
+    (output / f"{name}.digests").write_text("".join(digests))
+
+
+def image(release: Release, system: Tree, output: Path) -> Layout:
+    """Two images that differ only in how they start. Of their two layers, that of the system has
+    no time, so that versions share it."""
+    layout, architecture = Layout(), release.architecture.name
+    blob = layout.blob
     script = source("deploy/container/docker-entrypoint.sh", 0o755)
     local = prefix(release) | {"bin/docker-entrypoint.sh": script}
     archives = [tar(system, 0), tar(under("usr/local", local), release.time)]
     layers = [blob("layer.v1.tar+gzip", compressed(data, release.level)) for data in archives]
     about = {"version": release.version, "description": SUMMARY, "licenses": LICENSE}
-    platform = {"architecture": ARCHITECTURE, "os": "linux"}
+    platform = {"architecture": architecture, "os": "linux"}
     labels = {"Labels": {f"{LABEL}.{name}": about[name] for name in about}}
     settings = platform | {
         "created": release.timestamp,
@@ -42,25 +78,21 @@ def image(release: Release, system: Tree, output: Path) -> None:
     starts = {release.name: node}
     if not release.fips:
         starts["keystead-localstack"] = node | instructions("localstack.Containerfile")
-    named, for_docker = [], []
+    for_docker = []
     for repository, said in starts.items():
         config = blob("config.v1+json", encoded(settings | {"config": defaults(said) | labels}))
         manifest = blob("manifest.v1+json", encoded(parts | {"config": config, "layers": layers}))
-        tags = [release.version, "latest"]
-        for tag in tags:
-            named.append(manifest | {"platform": platform, "annotations": names(repository, tag)})
+        layout.manifests[repository] = manifest | {"platform": platform}
         for_docker.append(
             {
                 "Config": path_of(config),
-                "RepoTags": [f"{repository}:{tag}" for tag in tags],
+                "RepoTags": [f"{repository}:{tag}" for tag in (release.version, "latest")],
                 "Layers": [path_of(layer) for layer in layers],
             }
         )
-    files["oci-layout"] = Entry(encoded({"imageLayoutVersion": "1.0.0"}))
-    files["index.json"] = Entry(encoded({"schemaVersion": 2, "manifests": named}))
-    files["manifest.json"] = Entry(encoded(for_docker))
-    name = f"{release.name}-{release.version}-{ARCHITECTURE}.oci.tar"
-    (output / name).write_bytes(tar(files, release.time))
+    layout.files["manifest.json"] = Entry(encoded(for_docker))
+    layout.write(release, output / f"{release.name}-{release.version}-{architecture}.oci.tar")
+    return layout
 
 
 def instructions(file: str) -> dict[str, str]:
@@ -94,7 +126,7 @@ def digest(data: bytes) -> str:
     return f"sha256:{hashlib.sha256(data).hexdigest()}"
 
 
-def path_of(descriptor: dict[str, Any]) -> str:
+def path_of(descriptor: Descriptor) -> str:
     return f"blobs/{descriptor['digest'].replace(':', '/')}"
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from .architectures import Architecture
 from .base import Package
 from .release import LICENSE, Release
 from .tools import ROOT, text
@@ -25,9 +26,10 @@ BUNDLED = {
 }
 
 
-def crates(fips: bool = False) -> list[Crate]:
+def crates(architecture: Architecture, fips: bool) -> list[Crate]:
     """The crates of others that are linked: none that only tests or the build use."""
     options = ["--locked", "--package=keystead", "--edges=normal,no-proc-macro", "--prefix=none"]
+    options.append(f"--target={architecture.machine}-unknown-linux-gnu")
     features = ["--features=keystead/fips"] * fips
     # rustls has the ordinary library compiled for the FIPS build, too, but nothing links it.
     options += [*features, *["--prune=aws-lc-sys"] * fips]
@@ -52,7 +54,7 @@ def notices(linked: list[Crate]) -> bytes:
     return "\n".join(sorted(parts)).encode()
 
 
-def sbom(release: Release, linked: list[Crate], base: list[Package], output: Path) -> None:
+def sbom(release: Release, linked: list[Crate], base: list[Package], file: Path) -> None:
     """The crates are in every package; the distribution's packages only in the image."""
     locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
     sums = {(it["name"], it["version"]): it.get("checksum") for it in locked}
@@ -79,8 +81,7 @@ def sbom(release: Release, linked: list[Crate], base: list[Package], output: Pat
         },
         "components": [*libraries, container | {"components": system}],
     }
-    name = f"{release.name}-{release.version}.cdx.json"
-    (output / name).write_text(json.dumps(document, indent=1))
+    file.write_text(json.dumps(document, indent=1))
 
 
 def component(kind: str, name: str, version: str, checksum: str) -> dict[str, Any]:

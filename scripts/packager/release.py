@@ -1,7 +1,6 @@
 """What all packages have in common: the program, its version, and the files that come with it."""
 
 import datetime
-import platform
 import re
 import tempfile
 import tomllib
@@ -9,16 +8,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from . import versions
+from . import architectures, versions
 from .tools import ROOT, run, text
 from .tree import Entry, Tree, compressed
 
 SUMMARY = "Self-hosted key management service with the AWS KMS API"
 DESCRIPTION = "The aws command, the AWS SDKs, SOPS and Terraform work with it unchanged."
 LICENSE = "Apache-2.0"
-MACHINE = platform.machine()
-# The name that Debian and OCI have for it.
-ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(MACHINE, MACHINE)
 COMPLETIONS = {
     "bash": "bash-completion/completions/keystead",
     "fish": "fish/vendor_completions.d/keystead.fish",
@@ -41,6 +37,10 @@ class Release:
     def name(self) -> str:
         """Of the packages and the image. The program has one name in both builds."""
         return "keystead-fips" if self.fips else "keystead"
+
+    @cached_property
+    def architecture(self) -> architectures.Architecture:
+        return architectures.of_program(self.program)
 
     @cached_property
     def executable(self) -> Entry:
@@ -80,11 +80,13 @@ def source(path: str, mode: int = 0o644) -> Entry:
     return Entry((ROOT / path).read_bytes(), mode)
 
 
-def help_files(program: Path) -> Tree:
+def help_files(*program: str | Path) -> Tree:
     """Completions and man pages, which the program generates, and the list of settings."""
-    files = {path: Entry(run(program, "completions", shell)) for shell, path in COMPLETIONS.items()}
+    files = {
+        path: Entry(run(*program, "completions", shell)) for shell, path in COMPLETIONS.items()
+    }
     with tempfile.TemporaryDirectory() as folder:
-        run(program, "man-pages", folder)
+        run(*program, "man-pages", folder)
         for page in Path(folder).iterdir():
             files[f"man/man1/{page.name}.gz"] = Entry(compressed(page.read_bytes()))
     return files | {"doc/keystead/settings.md": source("docs/reference/settings.md")}

@@ -8,10 +8,11 @@ import subprocess
 import sysconfig
 from pathlib import Path
 
-from packager import base, image
-from packager.release import ARCHITECTURE, Release
+from packager import architectures, base, image
+from packager.release import Release
 from packager.tree import Entry, tar, under
 
+ARCHITECTURE = architectures.native().name
 DEBS = Path(os.environ["KEYSTEAD_CACHE"]) / "helm-debs"
 BOTO3 = "boto3 botocore dateutil jmespath s3transfer urllib3 six.py"
 UNUSED = re.compile(r"__pycache__|botocore/data/(?!kms/|sts/|s3/)[^/]+/")

@@ -66,6 +66,8 @@ def test_the_same_bytes_twice_and_a_signature(program, debs, tmp_path):
     [
         ("--version=v1", "write it like 1.2.3"),
         ("--program=missing", "No such file"),
+        (f"--program={SCRIPT}", "is no Linux program"),
+        ("--program=/bin/sh", "two programs have the same architecture"),
         ("--sign=missing", "No secret key"),
         ("--sign=", "--sign"),
         ("--fips", "is not the FIPS build"),
