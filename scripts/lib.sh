@@ -197,6 +197,17 @@ copy_dependencies() {
     org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
 }
 
+# use_helm: puts the pinned Helm on the path. It builds that first, if there is Go.
+use_helm() {
+  local version=v3.22.1 folder
+  folder="$CACHE/tools/helm-$version"
+  if [ ! -x "$folder/helm" ] && command -v go >/dev/null; then
+    say "building Helm $version (a few minutes, once)"
+    GOBIN="$folder" CGO_ENABLED=0 go install -gcflags='all=-N -l -dwarf=false' "helm.sh/helm/v3/cmd/helm@$version"
+  fi
+  PATH="$folder:$PATH"
+}
+
 # The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
 BASIC_TESTS=(-m 'not (root or release or sdk or ansible or slow)')
 

@@ -1,0 +1,100 @@
+name: release
+
+# docs/releasing.md names the variable and the secrets that the repository needs.
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The tests build the releases from their commits, and compare with them.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - run: .ci/run
+
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    # The image gets the packages of the system that builds it. No cache is restored into a release.
+    container: rust:1.95-bookworm
+    steps:
+      - name: Install the tools
+        run: apt-get update && apt-get install --yes python3-venv
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Build the packages and the chart
+        run: |
+          git config --global --add safe.directory "$PWD"
+          scripts/release build dist --debs /tmp/debs
+      - uses: actions/upload-artifact@v4
+        with: {name: dist, path: dist}
+      - uses: actions/upload-artifact@v4
+        with: {name: debs, path: /tmp/debs}
+
+  test-packages:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      # In place of Ubuntu's, which has no packages for arm64 at its usual address.
+      - run: rm -rf ~/.cache/keystead/image-debs
+      - uses: actions/download-artifact@v4
+        with: {name: debs, path: ~/.cache/keystead/image-debs}
+      - run: scripts/build-release && scripts/release test dist
+
+  publish:
+    needs: [test, test-packages]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      contents: write
+      packages: write
+    env:
+      REGISTRY: ${{ vars.REGISTRY }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      - name: Sign
+        env:
+          SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
+        run: |
+          gpg --batch --import <<<"$SIGNING_KEY"
+          scripts/release sign dist "$(gpg --list-secret-keys --with-colons | awk -F: '$1 == "fpr" { print $10; exit }')"
+      - name: Push the images and the chart
+        env:
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER || github.actor }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
+        run: |
+          : "${REGISTRY:?set the variable REGISTRY of the repository}"
+          docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+          scripts/release push dist "$REGISTRY"
+      - name: Publish the files
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." dist/*
