@@ -59,10 +59,11 @@ def await_voters(run_in_node):
 class Machine(contextlib.AbstractContextManager):
     """A clean Debian with systemd as its first process, the packages in /new, others in /old."""
 
-    def __init__(self, old=PACKAGES):
+    def __init__(self, old=PACKAGES, **variables):
         self.name = f"machine-{secrets.token_hex(4)}"
         options = f"--detach --name {self.name} --hostname {self.name} --workdir /root {SYSTEMD}"
         options += f" --env PATH={VENV}/bin:/usr/local/bin:/usr/sbin:/usr/bin"
+        options += "".join(f" --env {name}={value}" for name, value in variables.items())
         volumes = [f"--volume={PACKAGES}:/new:ro", f"--volume={old}:/old:ro"]
         run("docker", "run", *options.split(), *volumes, "clean", "sh", "-c", BOOT)
         self.until("systemctl is-active multi-user.target")

@@ -10,6 +10,9 @@ use crate::secret::Key32;
 
 const KEY_LEN: u64 = 32;
 const MODE: u32 = 0o400;
+/// systemd 254 and later keep a credential owned by root, and let the service read it by an ACL. The
+/// mask of that ACL shows as the group's permission.
+const CREDENTIAL_MODE: u32 = 0o440;
 
 /// Creates a seal file, which must not exist yet, and returns its seal once the file is on disk.
 pub fn create(path: &Path) -> Result<Seal, SealError> {
@@ -20,7 +23,8 @@ pub fn create(path: &Path) -> Result<Seal, SealError> {
 }
 
 /// Opens a seal file: 32 bytes, mode exactly 0400, owned by this process's user or by root.
-/// Symbolic links are followed, and the rules apply to their target.
+/// Symbolic links are followed, and the rules apply to their target. A credential that systemd gives
+/// this process may also have the mode 0440.
 pub fn open(path: &Path) -> Result<Seal, SealError> {
     let failed = |cause| SealError::File { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();
@@ -28,7 +32,7 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     options.read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
     let mut file = options.open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
-    if let Some(problem) = metadata_problem(&metadata) {
+    if let Some(problem) = metadata_problem(path, &metadata) {
         return Err(SealError::InvalidFile { path: path.to_owned(), problem });
     }
     let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed))?;
@@ -65,14 +69,20 @@ fn looks_random(key: &[u8; 32]) -> bool {
     repeated < 16 && !counts_up && !is_text
 }
 
-fn metadata_problem(metadata: &fs::Metadata) -> Option<String> {
+fn is_systemd_credential(path: &Path) -> bool {
+    let folder = std::env::var_os("CREDENTIALS_DIRECTORY").and_then(|it| fs::canonicalize(it).ok());
+    let file = fs::canonicalize(path).ok();
+    folder.zip(file).is_some_and(|(folder, file)| file.parent() == Some(&folder))
+}
+
+fn metadata_problem(path: &Path, metadata: &fs::Metadata) -> Option<String> {
     let (owner, us) = (metadata.uid(), rustix::process::geteuid().as_raw());
     let mode = metadata.permissions().mode() & 0o7777;
     if !metadata.is_file() {
         Some("is not a regular file".into())
     } else if owner != us && owner != 0 {
         Some(format!("belongs to user {owner}; it must belong to user {us} or to root"))
-    } else if mode != MODE {
+    } else if mode != MODE && !(mode == CREDENTIAL_MODE && is_systemd_credential(path)) {
         Some(format!("has mode {mode:04o} and must have 0400; run chmod 0400 on it"))
     } else if metadata.len() != KEY_LEN {
         let len = metadata.len();

@@ -1,0 +1,54 @@
+"""docs/tpm.md with a running systemd and a software TPM."""
+
+import re
+
+from containers import Machine
+from pages import blocks
+
+PAGE = blocks("docs/tpm.md")
+PASSPHRASE = "open sesame, please\n"
+TPM = "swtpm:path=/var/tpm/socket"
+START_TPM = """
+    mkdir /var/tpm
+    echo 'Defaults env_keep += SYSTEMD_TPM2_DEVICE' >/etc/sudoers.d/tpm
+    swtpm socket --tpm2 --daemon --tpmstate dir=/var/tpm --flags not-need-init,startup-clear \\
+        --server type=unixio,path=/var/tpm/socket --ctrl type=unixio,path=/var/tpm/socket.ctrl
+"""
+
+
+def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_does():
+    with Machine(SYSTEMD_TPM2_DEVICE=TPM) as machine:
+        machine.run(START_TPM)
+        machine.install("deb")
+        printed = machine.run(*blocks("docs/packages.md")["Run the service"])
+        client = (
+            "".join(re.findall(r"^export .*\n", printed, re.M)) + "export AWS_REGION=us-east-1\n"
+        )
+        machine.await_ready()
+        machine.run(
+            f"{client}keystead key create --alias a; echo hi | keystead key encrypt alias/a >text"
+        )
+
+        def assert_serves():
+            machine.await_ready()
+            assert machine.run(f"{client}keystead key decrypt <text") == "hi\n"
+
+        def encrypt_and_restart():
+            encrypt, remove = PAGE["Encrypt the seal file"]
+            machine.run(encrypt)
+            machine.await_ready()
+            machine.run(f"{remove}systemctl restart keystead")
+            assert not machine.holds("test -e /etc/keystead/seal.key")
+            assert_serves()
+
+        machine.run(*PAGE["Add a second seal first"], input=PASSPHRASE)
+        encrypt_and_restart()
+
+        machine.run(f"tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
+        assert not machine.holds("systemctl restart keystead")
+        machine.until("journalctl --unit=keystead | grep 243/CREDENTIALS")
+        unseal, replace = PAGE["When the TPM refuses"]
+        machine.run(unseal, input=PASSPHRASE)
+        assert_serves()
+        machine.run(replace)
+        encrypt_and_restart()
