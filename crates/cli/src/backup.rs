@@ -83,6 +83,8 @@ pub enum BackupCommand {
     },
     /// Restore an archive or a backup into an empty data directory.
     Restore(RestoreArguments),
+    /// Note that a restore drill has passed, for `keystead report`.
+    RecordDrill(RegionArguments),
 }
 
 /// Arguments of a command that reads one backup.
@@ -112,7 +114,14 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Restore(arguments) => restore::run(&arguments).await,
         BackupCommand::Schedule(arguments) => backup_status::show(arguments).await,
         BackupCommand::Rehearse { config, file } => run_test_restore(&config, &file).await,
+        BackupCommand::RecordDrill(region) => record_drill(&region).await,
     }
+}
+
+async fn record_drill(region: &RegionArguments) -> Result<()> {
+    let request = proto::RecordDrillRequest { region: region.region_name() };
+    region.connect().await?.api().record_drill(request).await.into_message()?;
+    print_line("The drill is recorded.")
 }
 
 async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()> {

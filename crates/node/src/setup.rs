@@ -24,6 +24,7 @@ use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_raft::{Member, MinFreeSpace};
+use keystead_region::region::Deployment;
 use keystead_region::region::RequestSettings;
 use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
@@ -93,6 +94,11 @@ pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
         security: config.security,
         issuers: Issuers::new(&config.oidc_issuers)?,
         workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
+        deployment: Deployment {
+            has_tls: config.tls.is_some(),
+            delivers_trail: config.audit.delivery.is_some(),
+            exports_metrics: config.otlp.endpoint.is_some(),
+        },
         development: None,
     })
 }

@@ -69,7 +69,16 @@ pub struct RequestSettings {
     pub issuers: Issuers,
     /// The mapping from SPIFFE workloads to roles.
     pub workloads: Vec<WorkloadMapping>,
+    pub deployment: Deployment,
     pub development: Option<DevSettings>,
+}
+
+/// The settings of a node that `keystead report` asks about.
+#[derive(Default)]
+pub struct Deployment {
+    pub has_tls: bool,
+    pub delivers_trail: bool,
+    pub exports_metrics: bool,
 }
 
 /// What only development nodes have. On them, CreateKey lets tests choose the id and the material.

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -129,6 +129,7 @@ impl MonitoringPort {
             "/metrics" => match &self.metrics {
                 Some(metrics) => {
                     let _ = timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
+                    self.readiness().last_scrape.send_replace(Some(Instant::now()));
                     text_response(StatusCode::OK, metrics.render())
                 }
                 None => text_response(StatusCode::NOT_FOUND, "metrics are off\n".into()),

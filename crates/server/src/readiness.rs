@@ -30,6 +30,8 @@ pub struct Readiness {
     unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     draining: watch::Sender<bool>,
+    /// When a client last fetched the metrics.
+    pub(crate) last_scrape: watch::Sender<Option<Instant>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +70,7 @@ impl Readiness {
             unseal_gate: None,
             audit: None,
             draining: watch::Sender::new(false),
+            last_scrape: watch::Sender::new(None),
         }
     }
 

@@ -66,6 +66,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         .iter()
         .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
         .collect();
+    let missing = response.production.as_ref().map(|production| {
+        let row = |one: &proto::MissingStep| json!({ "Step": one.step, "Cause": one.cause });
+        Vec::from_iter(production.missing.iter().map(row))
+    });
     let outcome = match fips.as_ref().is_some_and(FipsFindings::is_incomplete) && arguments.fips {
         true => Err(anyhow!("the list of callers may be incomplete")),
         false => Ok(()),
@@ -79,6 +83,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "TestedClaims": claims,
             "PublishedKeys": published,
             "UnsafeSettings": settings,
+            "MissingForProduction": missing,
             "AuditTrail": trail.as_json(),
             "EvaluatedAtIndex": response.index,
         });
@@ -107,6 +112,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             output::print_escaped("")?;
             print_section(title, columns, rows)?;
         }
+    }
+    if let Some(missing) = &missing {
+        output::print_escaped("")?;
+        print_section("Missing for production", &["Step", "Cause"], missing)?;
     }
     trail.print()?;
     fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)

@@ -13,8 +13,8 @@ use tonic::{Request, Response, Status};
 
 use super::service::AdminService;
 use super::{
-    accounts, audited, clock, declared_state, fail_over, members, regions, repair, services,
-    status, withdraw,
+    accounts, audited, clock, declared_state, fail_over, members, production, regions, repair,
+    services, status, withdraw,
 };
 
 #[tonic::async_trait]
@@ -489,13 +489,26 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ReportResponse>, Status> {
         let proto::ReportRequest { ref region, older_than_ms, fips } = *request.get_ref();
         let call = self.call(&request, "Report", region);
-        call.read(self.with_explainer(region, move |explainer| {
-            Ok(proto::ReportResponse {
-                fips: explainer.fips_report(fips),
-                ..explainer.report(older_than_ms)
-            })
-        }))
+        call.read(async {
+            let report = self.with_explainer(region, move |explainer| {
+                let fips = explainer.fips_report(fips);
+                Ok(proto::ReportResponse { fips, ..explainer.report(older_than_ms) })
+            });
+            let report = report.await?;
+            let production =
+                production::report(self.served_region(region)?, &self.readiness).await?;
+            Ok(proto::ReportResponse { production, ..report })
+        })
         .await
+    }
+
+    async fn record_drill(
+        &self,
+        request: Request<proto::RecordDrillRequest>,
+    ) -> Result<Response<proto::RecordDrillResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "RecordDrill", &input.region);
+        call.change(async { production::record_drill(self.region(&input.region)?).await }).await
     }
 
     async fn withdraw_key(

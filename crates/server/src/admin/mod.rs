@@ -17,6 +17,7 @@ mod handlers;
 mod listener;
 mod members;
 mod operator_tls;
+mod production;
 mod regions;
 mod repair;
 mod root_of_trust;

@@ -32,6 +32,7 @@ pub(super) fn initialise(
         used_join_tokens: Vec::new(),
         clock_leaps: ClockLeaps::default(),
         set_back_ms: 0,
+        last_drill: None,
     };
     next.put_cluster(cluster);
     next.put_domain_key(domain_key);
@@ -162,5 +163,11 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
         rights_removed_at: 0,
         version: index,
     });
+    Ok(done())
+}
+
+pub(super) fn record_drill(next: &mut Transition<'_>) -> OpResult {
+    let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?;
+    next.put_cluster(Cluster { last_drill: Some(next.view.clock), ..cluster.clone() });
     Ok(done())
 }

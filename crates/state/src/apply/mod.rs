@@ -176,6 +176,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ReportDelivery(op) => trails::report_delivery(next, op),
         Operation::CountUsage(op) => usage::count(next, op),
         Operation::ConfirmTime(op) => clock::confirm(next, op),
+        Operation::RecordDrill(_) => cluster::record_drill(next),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),
         Operation::SetStrictArchive(op) => archive::set_strict(next, op),

@@ -52,6 +52,8 @@ pub const TRAILS_VERSION: u32 = 11;
 const NAMED_KEYS_VERSION: u32 = 11;
 /// From this cluster version, a key can have key material that came from Vault.
 const VAULT_MATERIAL_VERSION: u32 = 11;
+/// From this cluster version, the state has the time of the last restore drill.
+const DRILL_VERSION: u32 = 11;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -71,6 +73,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::RevokeSessions(op) if op.chained => TRAILS_VERSION,
         Operation::CreateKey(op) if !op.alias.is_empty() => NAMED_KEYS_VERSION,
         Operation::AddVaultVersions(_) => VAULT_MATERIAL_VERSION,
+        Operation::RecordDrill(_) => DRILL_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

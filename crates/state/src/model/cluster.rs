@@ -20,6 +20,7 @@ pub(crate) struct Cluster {
     pub(crate) clock_leaps: ClockLeaps,
     /// By how much operators have set the replicated clock back, in all.
     pub(crate) set_back_ms: u64,
+    pub(crate) last_drill: Option<UnixMillis>,
 }
 
 /// A domain key, wrapped under the root key.

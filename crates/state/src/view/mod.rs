@@ -161,6 +161,11 @@ impl View {
         self.cluster.as_ref().map_or(0, |cluster| cluster.set_back_ms)
     }
 
+    /// Returns when an operator last said that a restore drill had passed.
+    pub fn last_drill(&self) -> Option<UnixMillis> {
+        self.cluster.as_ref()?.last_drill
+    }
+
     /// Returns the replicated clock as if it had never been set back. It orders sessions and their
     /// revocations.
     pub fn session_clock(&self) -> UnixMillis {

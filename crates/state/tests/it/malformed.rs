@@ -256,6 +256,7 @@ fn any_operation() -> impl Strategy<Value = Operation> {
         3 => any_alias_operation(),
         1 => any_cluster_operation(),
         1 => due,
+        1 => Just(Operation::RecordDrill(proto::RecordDrill {})),
         1 => (any::<u64>(), any::<bool>()).prop_map(|(time, resets)| match resets {
             true => Operation::ResetTime(proto::ResetTime { to_ms: time }),
             false => Operation::ConfirmTime(proto::ConfirmTime { through_ms: time }),

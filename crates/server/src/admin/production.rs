@@ -1,0 +1,107 @@
+//! Which steps of `docs/production.md` a cluster lacks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_admin_api::proto::{MissingStep, ProductionReport, RecordDrillResponse};
+use keystead_crypto::seal::SealKind;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_state::proto::RecordDrill;
+use keystead_state::proto::command::Operation;
+use keystead_types::UnixMillis;
+use tonic::Status;
+
+use super::errors::change_failed;
+use super::{backup_status, members};
+use crate::readiness::Readiness;
+use crate::served_region::ServedRegion;
+
+const MIN_VOTERS: usize = 3;
+const MAX_SCRAPE_AGE: Duration = Duration::from_secs(600);
+const MAX_DRILL_AGE_DAYS: u64 = 183;
+
+/// Returns `None` for a development node.
+pub(super) async fn report(
+    served: &Arc<ServedRegion>,
+    readiness: &Readiness,
+) -> Result<Option<ProductionReport>, Status> {
+    let (region, view) = (&served.server, served.server.view());
+    if region.settings.development.is_some() {
+        return Ok(None);
+    }
+    let (own, text) = (&region.settings.deployment, str::to_owned);
+    let is_scraped = readiness.last_scrape.borrow().is_some_and(|at| at.elapsed() < MAX_SCRAPE_AGE);
+    let unwatched = "nothing has fetched this node's metrics in the last ten minutes";
+    let causes = [
+        ("three nodes", too_few_voters(region).await),
+        ("two seals", too_few_seals(&view)),
+        ("TLS", (!own.has_tls).then(|| text("this node serves its clients without TLS"))),
+        ("the archive", archive_fault(served).await?),
+        ("the trail in S3", undelivered_trail(&view, own.delivers_trail)),
+        ("alerts", (!is_scraped && !own.exports_metrics).then(|| text(unwatched))),
+        ("a drill", overdue_drill(&view)),
+    ];
+    let missing = causes
+        .into_iter()
+        .filter_map(|(step, cause)| Some(MissingStep { step: text(step), cause: cause? }));
+    Ok(Some(ProductionReport { missing: missing.collect() }))
+}
+
+pub(super) async fn record_drill(region: &RegionServer) -> Result<RecordDrillResponse, Status> {
+    let drill = Operation::RecordDrill(RecordDrill {});
+    region.propose_system_checked(drill).await.map_err(change_failed)?;
+    Ok(RecordDrillResponse {})
+}
+
+async fn too_few_voters(region: &RegionServer) -> Option<String> {
+    let voters = members::list(region).await.members.iter().filter(|member| member.voter).count();
+    (voters < MIN_VOTERS).then(|| format!("voters: {voters}; the loss of one stops the cluster"))
+}
+
+fn too_few_seals(view: &View) -> Option<String> {
+    let seals = view.wrapped_root_keys();
+    let mut kinds = seals.iter().filter_map(|seal| SealKind::from_seal_id(&seal.seal_id));
+    if seals.len() < 2 {
+        Some("the cluster has one seal, and its loss would lose all keys".to_owned())
+    } else {
+        (!kinds.any(SealKind::is_manual))
+            .then(|| "people hold no seal: add a passphrase or shares".to_owned())
+    }
+}
+
+/// One place that works is enough.
+async fn archive_fault(served: &Arc<ServedRegion>) -> Result<Option<String>, Status> {
+    let places = backup_status::describe(served).await?.archives;
+    let mut faults = Vec::new();
+    for one in places {
+        match (one.failures.first(), one.through_index) {
+            (Some(failure), _) => faults.push(format!("{}: {failure}", one.place)),
+            (None, None) => faults.push(format!("{} has nothing yet", one.place)),
+            (None, Some(_)) => return Ok(None),
+        }
+    }
+    Ok(Some(if faults.is_empty() {
+        "this node writes no archive".to_owned()
+    } else {
+        faults.join("; ")
+    }))
+}
+
+fn undelivered_trail(view: &View, delivers: bool) -> Option<String> {
+    if !delivers {
+        return Some("this node has no audit.deliver_to".to_owned());
+    }
+    let written = view.audit().trails().filter(|trail| trail.ended == 0);
+    let undelivered = written.filter(|trail| view.audit().delivery(&trail.origin).is_none());
+    let names = Vec::from_iter(undelivered.map(|trail| trail.name.as_str()));
+    (!names.is_empty()).then(|| format!("no records have arrived yet from {}", names.join(", ")))
+}
+
+fn overdue_drill(view: &View) -> Option<String> {
+    let Some(last) = view.last_drill() else {
+        return Some("none is recorded; after one, run `keystead backup record-drill`".to_owned());
+    };
+    let is_overdue = last.plus(MAX_DRILL_AGE_DAYS * UnixMillis::DAY_MS) < view.clock();
+    is_overdue.then(|| format!("the last one was at {last}, over {MAX_DRILL_AGE_DAYS} days ago"))
+}
