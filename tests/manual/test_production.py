@@ -24,7 +24,8 @@ def missing(node):
     return [row["Step"] for row in report["MissingForProduction"]]
 
 
-@pytest.mark.runs(PAGE, "Three nodes", "Two seals", "TLS", "The archive", "A drill")
+@pytest.mark.runs(PAGE, "Three nodes", "Two seals", "TLS and an administrator")
+@pytest.mark.runs(PAGE, "The archive", "A drill")
 def test_each_step_leaves_the_report(machines, text):
     *nodes, own, drill = everyone = machines("kms-0", "kms-1", "kms-2", "s3", "drill")
     first, [settings] = nodes[0], text(PAGE, "Prepare", "toml")
@@ -35,7 +36,7 @@ def test_each_step_leaves_the_report(machines, text):
         machine.folder = FOLDER
         machine.environment |= STORE | {"SSL_CERT_FILE": f"{FOLDER}/ca.pem"}
     own.environment["S3_IGNORE_SUBDOMAIN_BUCKETNAME"] = "true"
-    own.serve("moto_server --host 0.0.0.0 --port 443 --ssl-cert tls.crt --ssl-key tls.key")
+    store = own.serve("moto_server --host 0.0.0.0 --port 443 --ssl-cert tls.crt --ssl-key tls.key")
     eventually(lambda: "Running on" in own.read("/tmp/served"))
     own.run(f"{S3} mb s3://backups\n{S3} mb s3://audit")
     for node in nodes:
@@ -48,10 +49,10 @@ def test_each_step_leaves_the_report(machines, text):
     eventually(lambda: missing(first) == ["three nodes", "two seals", "alerts", "a drill"])
     for node in nodes[1:]:
         first.copy(node, *SECRETS)
-        node.follow(start)
+        last = node.follow(start)
     first.run(*text(PAGE, "Two seals"), [PASSPHRASE, PASSPHRASE])
     own.environment |= first.exports()
-    own.run(*text(PAGE, "TLS"))
+    own.run(*text(PAGE, "TLS and an administrator"))
     [schedule] = text(PAGE, "The archive")
     assert "LostWithSite" in first.run(schedule)
     for node in nodes:
@@ -72,3 +73,8 @@ def test_each_step_leaves_the_report(machines, text):
     _, *sections = first.run(*text(PAGE, "A drill")).replace("\n\n", "\n").splitlines()
     assert len(sections) >= 5 and all(line.endswith("none.") for line in sections), sections
     assert missing(nodes[2]) == []
+
+    last.kill()
+    store.kill()
+    own.run("keystead key create")
+    eventually(lambda: missing(first) == ["three nodes", "the archive", "the trail in S3"])

@@ -51,6 +51,7 @@ pub struct CloudTrail {
     /// Held during a delivery.
     pub(crate) delivering: tokio::sync::Mutex<()>,
     pub(crate) delivered: Option<Delivered>,
+    pub(crate) delivery_failure: Mutex<Option<String>>,
     pub(crate) counters: Arc<Mutex<Counters>>,
     /// Whether this process has come across tampering that the store does not remember.
     pub(crate) has_seen_damage: AtomicBool,
@@ -77,6 +78,7 @@ impl CloudTrail {
             stage: Stage::Serving.into(),
             key_change: ().into(),
             delivering: ().into(),
+            delivery_failure: Mutex::default(),
             counters: Arc::default(),
             has_seen_damage: false.into(),
         })

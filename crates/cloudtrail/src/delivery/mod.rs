@@ -23,7 +23,7 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use crate::keys;
-use crate::service::{CloudTrail, DeliveryOptions};
+use crate::service::{CloudTrail, DeliveryOptions, lock};
 use objects::{Layout, Object, Records, SIGNATURE_ALGORITHM};
 use state::{Extent, State};
 
@@ -53,6 +53,11 @@ struct Delivery<'a> {
 }
 
 impl CloudTrail {
+    /// Returns why the last delivery failed, if it did.
+    pub fn delivery_failure(&self) -> Option<String> {
+        lock(&self.delivery_failure).clone()
+    }
+
     pub(crate) async fn run_delivery(&self) {
         let Some(options) = &self.delivery else { return };
         let (mut orphans, mut is_failing) = (BTreeSet::new(), false);
@@ -66,6 +71,7 @@ impl CloudTrail {
                 tracing::warn!(%error, "cannot deliver the audit trail; the node tries again");
             }
             is_failing = result.is_err();
+            *lock(&self.delivery_failure) = result.as_ref().err().map(ToString::to_string);
             gauge!("keystead_audit_delivery_failing").set(u8::from(is_failing));
             sleep(match result {
                 Ok(true) => MIN_INTERVAL,

@@ -17,7 +17,6 @@ use super::{backup_status, members};
 use crate::readiness::Readiness;
 use crate::served_region::ServedRegion;
 
-const MIN_VOTERS: usize = 3;
 const MAX_SCRAPE_AGE: Duration = Duration::from_secs(600);
 const MAX_DRILL_AGE_DAYS: u64 = 183;
 
@@ -32,13 +31,13 @@ pub(super) async fn report(
     }
     let (own, text) = (&region.settings.deployment, str::to_owned);
     let is_scraped = readiness.last_scrape.borrow().is_some_and(|at| at.elapsed() < MAX_SCRAPE_AGE);
-    let unwatched = "nothing has fetched this node's metrics in the last ten minutes";
+    let unwatched = "nothing has fetched this node's metrics for ten minutes, or since its start";
     let causes = [
         ("three nodes", too_few_voters(region).await),
         ("two seals", too_few_seals(&view)),
         ("TLS", (!own.has_tls).then(|| text("this node serves its clients without TLS"))),
         ("the archive", archive_fault(served).await?),
-        ("the trail in S3", undelivered_trail(&view, own.delivers_trail)),
+        ("the trail in S3", undelivered_trail(served, &view)),
         ("alerts", (!is_scraped && !own.exports_metrics).then(|| text(unwatched))),
         ("a drill", overdue_drill(&view)),
     ];
@@ -55,8 +54,13 @@ pub(super) async fn record_drill(region: &RegionServer) -> Result<RecordDrillRes
 }
 
 async fn too_few_voters(region: &RegionServer) -> Option<String> {
-    let voters = members::list(region).await.members.iter().filter(|member| member.voter).count();
-    (voters < MIN_VOTERS).then(|| format!("voters: {voters}; the loss of one stops the cluster"))
+    let members = members::list(region).await.members;
+    let voters = members.iter().filter(|member| member.voter);
+    let all = voters.clone().count();
+    let answering = voters.filter(|voter| voter.max_cluster_version.is_some()).count();
+    let majority = all / 2 + 1;
+    (answering <= majority)
+        .then(|| format!("{answering} of {all} voters answer; the loss of one stops the cluster"))
 }
 
 fn too_few_seals(view: &View) -> Option<String> {
@@ -88,9 +92,12 @@ async fn archive_fault(served: &Arc<ServedRegion>) -> Result<Option<String>, Sta
     }))
 }
 
-fn undelivered_trail(view: &View, delivers: bool) -> Option<String> {
-    if !delivers {
+fn undelivered_trail(served: &ServedRegion, view: &View) -> Option<String> {
+    if !served.server.settings.deployment.delivers_trail {
         return Some("this node has no audit.deliver_to".to_owned());
+    }
+    if let Some(failure) = served.cloudtrail.delivery_failure() {
+        return Some(format!("this node's last delivery failed: {failure}"));
     }
     let written = view.audit().trails().filter(|trail| trail.ended == 0);
     let undelivered = written.filter(|trail| view.audit().delivery(&trail.origin).is_none());
