@@ -47,6 +47,13 @@ def chosen(given: argparse.Namespace) -> dict[architectures.Architecture, Path |
     return {it: None for it in architectures.ALL if name in (it.name, "all")}
 
 
+def check_build(fips: bool, *command: str) -> None:
+    """The command ends with the program."""
+    if (b" FIPS " in run(*command, "--version")) != fips:
+        problem = "is not the FIPS build" if fips else "is the FIPS build: add --fips"
+        raise Failure(f"{command[-1]} {problem}")
+
+
 def check(given: argparse.Namespace) -> None:
     """Finds mistakes before the build, which takes long."""
     if given.output.exists() and any(given.output.iterdir()):
@@ -55,9 +62,11 @@ def check(given: argparse.Namespace) -> None:
         versions.checked(given.version)
     if given.fips and not all(it.is_native for it in chosen(given)):
         raise Failure("the FIPS build is made only for this machine's architecture")
-    for architecture in chosen(given):
+    for architecture, program in chosen(given).items():
         if not architecture.is_native:
             emulation.emulator(architecture)
+        elif program:
+            check_build(given.fips, str(program))
     for file in given.also:
         file.stat()
     if given.sign == "":
@@ -82,9 +91,7 @@ def shared_files(
     """Runs the program, which also shows that it starts with the libraries of its image."""
     with tempfile.TemporaryDirectory() as work:
         command = [*emulation.prefix(architecture, debs, Path(work, "root")), str(program)]
-        if (b" FIPS " in run(*command, "--version")) != fips:
-            problem = "is not the FIPS build" if fips else "is the FIPS build: add --fips"
-            raise Failure(f"{program} {problem}")
+        check_build(fips, *command)
         return help_files(*command) | {
             "doc/keystead/copyright": source("LICENSE"),
             "keystead/tpm.conf": source("deploy/systemd/tpm.conf"),
