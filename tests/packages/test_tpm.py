@@ -8,12 +8,16 @@ from pages import blocks
 PAGE = blocks("docs/tpm.md")
 PASSPHRASE = "open sesame, please\n"
 TPM = "swtpm:path=/var/tpm/socket"
+# systemd shares its mounts only outside a container, and cannot pass credentials otherwise.
 START_TPM = """
+    mount --make-rshared /run
     mkdir /var/tpm
     echo 'Defaults env_keep += SYSTEMD_TPM2_DEVICE' >/etc/sudoers.d/tpm
     swtpm socket --tpm2 --daemon --tpmstate dir=/var/tpm --flags not-need-init,startup-clear \\
         --server type=unixio,path=/var/tpm/socket --ctrl type=unixio,path=/var/tpm/socket.ctrl
 """
+# With a real TPM, the kernel's resource manager does this.
+FREE_TPM = f"for kind in t l s; do tpm2_flushcontext --tcti {TPM} -$kind; done\n"
 
 
 def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_does():
@@ -35,18 +39,19 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
 
         def encrypt_and_restart():
             encrypt, remove = PAGE["Encrypt the seal file"]
-            machine.run(encrypt)
+            machine.run(FREE_TPM + encrypt)
             machine.await_ready()
-            machine.run(f"{remove}systemctl restart keystead")
+            machine.run(f"{FREE_TPM}{remove}systemctl restart keystead")
             assert not machine.holds("test -e /etc/keystead/seal.key")
             assert_serves()
 
         machine.run(*PAGE["Add a second seal first"], input=PASSPHRASE)
         encrypt_and_restart()
 
-        machine.run(f"tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
+        machine.run(f"{FREE_TPM}tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
         assert not machine.holds("systemctl restart keystead")
         machine.until("journalctl --unit=keystead | grep 243/CREDENTIALS")
+        assert machine.holds("journalctl --unit=keystead | grep 'policy digest does not match'")
         unseal, replace = PAGE["When the TPM refuses"]
         machine.run(unseal, input=PASSPHRASE)
         assert_serves()
