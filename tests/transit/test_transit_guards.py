@@ -13,6 +13,7 @@ from memory_limit import peak
 from node import OTHER_ACCOUNT, binary
 from people import new_user
 from policies import allow
+from urllib3.exceptions import ProtocolError
 from vault_api import Vault, b64, lasting_token
 
 LONGEST, DATA = 640 << 10, b64(b"the secret data")
@@ -206,7 +207,14 @@ def test_no_log_has_a_secret_even_at_the_level_trace(cluster):
 
 
 def test_large_requests_stay_within_the_memory_for_requests():
-    with development_node("--ephemeral", "--transit") as node:
+    def status_of(body):
+        try:
+            return Vault(address, token).send("POST", "encrypt/k", body)[0]
+        except ProtocolError:
+            return "closed"
+
+    log = {"KEYSTEAD_LOG": "info,keystead_net=debug"}
+    with development_node("--ephemeral", "--transit", environment=log) as node:
         address, token = node.exports["VAULT_ADDR"], node.exports["VAULT_TOKEN"]
         Vault(address, token).write("keys/k")
         longest = json.dumps({"plaintext": b64(bytes(LONGEST))}).encode()
@@ -215,9 +223,9 @@ def test_large_requests_stay_within_the_memory_for_requests():
         before = peak(node)
         with ThreadPoolExecutor(100) as pool:
             bodies = [longest] * 300 + [values] * 300 + [items] * 20
-            replies = pool.map(
-                lambda it: Vault(address, token).send("POST", "encrypt/k", it)[0], bodies
-            )
-            assert {200} <= set(replies) <= {200, 429}
+            replies = list(pool.map(status_of, bodies))
+        assert {200} <= set(replies) <= {200, 429, "closed"}
+        # On a busy machine, a client can be so slow that the node evicts it.
+        assert replies.count("closed") <= node.output().count("closed a connection to free memory")
         assert peak(node) - before < 300
         assert Vault(address, token).send("POST", "encrypt/k", longest + bytes(1 << 19))[0] == 413
