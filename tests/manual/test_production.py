@@ -60,10 +60,10 @@ def test_each_step_leaves_the_report(machines, text):
         eventually(lambda node=node: missing(node) == ["a drill"])
 
     eventually(lambda: "no change" in first.run(f"{schedule.strip()} | grep LostWithSite"))
-    drill.run(f"{S3} sync s3://backups/keystead /root/copy")
+    drill.run(f"{S3} sync s3://backups/keystead /tmp/copy")
     drill.write(f"{FOLDER}/keystead.toml", OF_DRILL)
-    drill.write("/root/passphrase", PASSPHRASE, 0o400)
-    restore = "keystead backup restore /root/copy --secret-file /root/passphrase --yes"
+    drill.write("/tmp/passphrase", PASSPHRASE, 0o400)
+    restore = "keystead backup restore /tmp/copy --secret-file /tmp/passphrase --yes"
     drill.follow(f"{restore}\nkeystead server")
     own.copy(drill, f"{FOLDER}/drill.txt")
     admin = {name: own.environment[name] for name in (*STORE, "AWS_DEFAULT_REGION")}
