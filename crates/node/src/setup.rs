@@ -24,8 +24,7 @@ use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_raft::{Member, MinFreeSpace};
-use keystead_region::region::Deployment;
-use keystead_region::region::RequestSettings;
+use keystead_region::region::{Deployment, RequestSettings};
 use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
 use keystead_types::Region;
@@ -96,7 +95,6 @@ pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
         workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
         deployment: Deployment {
             has_tls: config.tls.is_some(),
-            delivers_trail: config.audit.delivery.is_some(),
             exports_metrics: config.otlp.endpoint.is_some(),
         },
         development: None,

@@ -77,7 +77,6 @@ pub struct RequestSettings {
 #[derive(Default)]
 pub struct Deployment {
     pub has_tls: bool,
-    pub delivers_trail: bool,
     pub exports_metrics: bool,
 }
 

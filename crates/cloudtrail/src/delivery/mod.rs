@@ -53,6 +53,10 @@ struct Delivery<'a> {
 }
 
 impl CloudTrail {
+    pub fn delivers(&self) -> bool {
+        self.delivery.is_some()
+    }
+
     /// Returns why the last delivery failed, if it did.
     pub fn delivery_failure(&self) -> Option<String> {
         lock(&self.delivery_failure).clone()
@@ -60,19 +64,19 @@ impl CloudTrail {
 
     pub(crate) async fn run_delivery(&self) {
         let Some(options) = &self.delivery else { return };
-        let (mut orphans, mut is_failing) = (BTreeSet::new(), false);
+        let mut orphans = BTreeSet::new();
         loop {
             let appended = self.append_orphans(&mut orphans).await;
             let mut result = self.deliver_once().await;
             if let Ok(false) = result {
                 result = self.confirm_orphans(&orphans).await.and(appended).map(|()| false);
             }
-            if let (Err(error), false) = (&result, is_failing) {
+            let failure = result.as_ref().err().map(ToString::to_string);
+            let previous = std::mem::replace(&mut *lock(&self.delivery_failure), failure);
+            if let (Err(error), None) = (&result, previous) {
                 tracing::warn!(%error, "cannot deliver the audit trail; the node tries again");
             }
-            is_failing = result.is_err();
-            *lock(&self.delivery_failure) = result.as_ref().err().map(ToString::to_string);
-            gauge!("keystead_audit_delivery_failing").set(u8::from(is_failing));
+            gauge!("keystead_audit_delivery_failing").set(u8::from(result.is_err()));
             sleep(match result {
                 Ok(true) => MIN_INTERVAL,
                 Ok(false) => options.interval,
@@ -90,7 +94,7 @@ impl CloudTrail {
         };
         // The second pass repeats an upload or a report that has failed, and otherwise does nothing.
         let delivering = async { deliver().await.or(deliver().await) };
-        if self.delivery.is_some()
+        if self.delivers()
             && let Err(error) =
                 timeout(FINAL_TIMEOUT, delivering).await.unwrap_or_else(|late| Err(late.into()))
         {

@@ -93,7 +93,7 @@ async fn archive_fault(served: &Arc<ServedRegion>) -> Result<Option<String>, Sta
 }
 
 fn undelivered_trail(served: &ServedRegion, view: &View) -> Option<String> {
-    if !served.server.settings.deployment.delivers_trail {
+    if !served.cloudtrail.delivers() {
         return Some("this node has no audit.deliver_to".to_owned());
     }
     if let Some(failure) = served.cloudtrail.delivery_failure() {
