@@ -121,7 +121,7 @@ pub const SETTINGS: &[Setting] = &[
     (
         "audit",
         "max_size",
-        "limit of that directory, a size or a share of its disk such as 70%; default: half of the free space at the first start, at most 10GiB",
+        "limit of that directory, a size or a share of its disk such as 70%; default: half of the free space, at most 10GiB",
     ),
     (
         "audit",
