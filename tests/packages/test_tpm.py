@@ -37,23 +37,30 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
             machine.await_ready()
             assert machine.run(f"{client}keystead key decrypt <text") == "hi\n"
 
-        def encrypt_and_restart():
-            encrypt, remove = PAGE["Encrypt the seal file"]
-            machine.run(FREE_TPM + encrypt)
+        def seal_files():
+            return set(re.findall(r"file-\w{8}", machine.run("keystead seal status")))
+
+        def replace_the_seal():
+            [old] = seal_files()
+            machine.run(FREE_TPM + PAGE["Replace the seal"][0])
             machine.await_ready()
-            machine.run(f"{FREE_TPM}{remove}systemctl restart keystead")
-            assert not machine.holds("test -e /etc/keystead/seal.key")
+            machine.run(f"keystead seal remove {old}; {FREE_TPM}systemctl restart keystead")
             assert_serves()
+            assert len(seal_files() - {old}) == 1 and not machine.holds("test -e /run/seal.key")
 
         machine.run(*PAGE["Add a second seal first"], input=PASSPHRASE)
-        encrypt_and_restart()
+        encrypt, remove = PAGE["Encrypt the seal file"]
+        machine.run(FREE_TPM + encrypt)
+        machine.await_ready()
+        machine.run(f"{FREE_TPM}{remove}systemctl restart keystead")
+        assert not machine.holds("test -e /etc/keystead/seal.key")
+        assert_serves()
+        replace_the_seal()
 
         machine.run(f"{FREE_TPM}tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
         assert not machine.holds("systemctl restart keystead")
         machine.until("journalctl --unit=keystead | grep 243/CREDENTIALS")
         assert machine.holds("journalctl --unit=keystead | grep 'policy digest does not match'")
-        unseal, replace = PAGE["When the TPM refuses"]
-        machine.run(unseal, input=PASSPHRASE)
+        machine.run(*PAGE["When the TPM refuses"], input=PASSPHRASE)
         assert_serves()
-        machine.run(replace)
-        encrypt_and_restart()
+        replace_the_seal()
