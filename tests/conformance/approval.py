@@ -29,7 +29,10 @@ ROWS = table("Approved requests")
 def algorithms():
     """Spec, usage, algorithm and inputs, from the table that is generated from the program."""
     page = (ROOT / "docs/cryptography.md").read_text()
-    return re.findall(r"^\| `([A-Z]\w+)` \| `([A-Z_]+)` \| `(\w+)` \|(.*?)\|", page, re.M)
+    rows = re.findall(r"^\| `([A-Z]\w+)` \| `([A-Z_]+)` \| (.* → .*) \|$", page, re.M)
+    assert len(rows) > 20
+    entry = re.compile(r"`(\w+)`: (.*?) →")
+    return [(spec, usage, *one) for spec, usage, cell in rows for one in entry.findall(cell)]
 
 
 @dataclass

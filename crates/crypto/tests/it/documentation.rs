@@ -2,10 +2,10 @@
 //!
 //! After a change, `cargo test -p keystead-crypto -- --ignored write_table` writes it.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::fs;
 
-use keystead_crypto::spec::{self, SigningEntry, Spec, UsageAlgorithms};
+use keystead_crypto::spec::{self, SigningEntry, UsageAlgorithms};
 use keystead_types::KeySpec;
 
 const DOCUMENT: &str = "../../docs/cryptography.md";
@@ -36,74 +36,41 @@ fn split_document() -> (String, String, String) {
 }
 
 fn render_table() -> String {
-    let mut table = String::from(
-        "| spec | usage | algorithm | input | longest output | public key | data key pairs |\n\
-         |---|---|---|---|---|---|---|\n",
-    );
+    let mut table = String::from("| spec | usage | algorithms |\n|---|---|---|\n");
     for &key_spec in KeySpec::ALL {
-        let spec = spec::lookup(key_spec);
-        if !spec.is_supported() {
-            writeln!(table, "| `{key_spec}` | – | not supported | – | – | – | – |").unwrap();
-        }
-        for (usage, algorithm, input, output) in spec.usages.iter().flat_map(rows_for_usage) {
-            let (public_key, pairs) =
-                (yes_or_no(spec.has_public_key), yes_or_no(spec.allows_data_key_pair));
-            let Spec { key_spec, .. } = spec;
-            writeln!(
-                table,
-                "| `{key_spec}` | `{usage}` | `{algorithm}` | {input} | {output} | {public_key} | \
-                 {pairs} |"
-            )
-            .unwrap();
+        for usage in spec::lookup(key_spec).usages {
+            let (name, algorithms) = (usage.key_usage(), algorithms(usage).join("; "));
+            writeln!(table, "| `{key_spec}` | `{name}` | {algorithms} |").unwrap();
         }
     }
     table
 }
 
-type Row = (&'static str, &'static str, String, String);
-
-fn rows_for_usage(of: &UsageAlgorithms) -> Vec<Row> {
-    let usage = of.key_usage().as_str();
-    let row = |algorithm, input, output| (usage, algorithm, input, output);
+/// Each algorithm with its input and its longest output.
+fn algorithms(of: &UsageAlgorithms) -> Vec<String> {
+    let entry = |name: &str, input: &dyn Display, output: &dyn Display| {
+        format!("`{name}`: {input} → {output}")
+    };
     match of {
-        UsageAlgorithms::EncryptDecrypt(all) => {
-            let each = all.iter().map(|one| {
-                let input = format!("plaintext to {}", one.max_plaintext_len);
-                row(one.algorithm.as_str(), input, format!("ciphertext {}", one.max_ciphertext_len))
-            });
-            each.collect()
-        }
+        UsageAlgorithms::EncryptDecrypt(all) => Vec::from_iter(all.iter().map(|one| {
+            entry(one.algorithm.as_str(), &one.max_plaintext_len, &one.max_ciphertext_len)
+        })),
         UsageAlgorithms::SignVerify(all) => {
-            let each = all.iter().map(|one| {
-                let output = format!("signature {}", one.max_signature_len);
-                row(one.algorithm.as_str(), message_types(one), output)
-            });
-            each.collect()
+            Vec::from_iter(all.iter().map(|one| {
+                entry(one.algorithm.as_str(), &message_types(one), &one.max_signature_len)
+            }))
         }
-        UsageAlgorithms::GenerateVerifyMac(all) => {
-            let each = all.iter().map(|one| {
-                let input = format!("message; key {}", one.key_len);
-                row(one.algorithm.as_str(), input, format!("MAC {}", one.mac_len))
-            });
-            each.collect()
-        }
-        UsageAlgorithms::KeyAgreement(all) => {
-            let each = all.iter().map(|one| {
-                let output = format!("shared secret {}", one.shared_secret_len);
-                row(one.algorithm.as_str(), "public key of the other".to_owned(), output)
-            });
-            each.collect()
-        }
+        UsageAlgorithms::GenerateVerifyMac(all) => Vec::from_iter(
+            all.iter().map(|one| entry(one.algorithm.as_str(), &"message", &one.mac_len)),
+        ),
+        UsageAlgorithms::KeyAgreement(all) => Vec::from_iter(
+            all.iter()
+                .map(|one| entry(one.algorithm.as_str(), &"public key", &one.shared_secret_len)),
+        ),
         UsageAlgorithms::EncapsulateDecapsulate(all) => {
-            let each = all.iter().map(|one| {
-                let input = format!("ciphertext {}", one.ciphertext_len);
-                row(
-                    one.algorithm.as_str(),
-                    input,
-                    format!("shared secret {}", one.shared_secret_len),
-                )
-            });
-            each.collect()
+            Vec::from_iter(all.iter().map(|one| {
+                entry(one.algorithm.as_str(), &one.ciphertext_len, &one.shared_secret_len)
+            }))
         }
     }
 }
@@ -114,8 +81,4 @@ fn message_types(of: &SigningEntry) -> String {
         None => format!("`{}`", message.message_type),
     });
     each.collect::<Vec<_>>().join(", ")
-}
-
-fn yes_or_no(value: bool) -> &'static str {
-    if value { "yes" } else { "no" }
 }
