@@ -1,6 +1,7 @@
 """Clusters, made in each of the ways of docs/installation.md."""
 
 import json
+import re
 
 import pytest
 from conftest import PROGRAM
@@ -30,7 +31,10 @@ def voters(machine):
 @pytest.mark.runs(PAGE, "A single node")
 def test_a_single_node(configured, text):
     [machine] = configured("kms-0")
-    machine.write("/etc/keystead/keystead.toml", text(PAGE, "A single node", "toml")[0])
+    settings = machine.read("/etc/keystead/keystead.toml")
+    alone = re.sub(r"^(peers = .*\n|\[cluster\]\n(.+\n)+)", "", settings, flags=re.MULTILINE)
+    assert "9471" in settings and "9471" not in alone
+    machine.write("/etc/keystead/keystead.toml", alone)
     machine.follow(*text(PAGE, "A single node"))
 
 
