@@ -133,6 +133,20 @@ class TestSealFile:
         assert seals(alone) == {own, other}
         alone.done("seal", "remove", other)
 
+    def test_that_is_gone_does_not_count_as_a_remaining_seal(self, alone, tmp_path):
+        [own] = seals(alone)
+        gone = tmp_path / "gone.key"
+        gone.write_bytes(os.urandom(32))
+        gone.chmod(0o400)
+        other, _ = add(alone, "--file", gone)
+        gone.unlink()
+        done = alone.run("seal", "remove", own)
+        assert done.returncode == 1 and "could not open this node" in done.stderr
+        with away(seal_file(alone)):
+            assert alone.run("seal", "remove", other).returncode == 1
+        assert seals(alone) == {own, other}
+        alone.done("seal", "remove", other)
+
 
 def test_the_only_seal_stays_and_is_warned_of(alone):
     [only] = seals(alone)

@@ -114,16 +114,27 @@ pub async fn add_wrapped_root_key(
 }
 
 /// Checks whether removing the seals in `remove` would leave only seals that may not work. Returns
-/// the remaining seals if this node has opened none of them, and `None` otherwise.
+/// the remaining seals if this node has opened none of them, and `None` otherwise. A seal file counts
+/// only if it is among `files` now, because its key in memory does not outlive a restart.
 pub fn unverified_remaining_seals(
     server: &RegionServer,
     remove: &[String],
+    files: &[Seal],
 ) -> Option<Vec<WrappedRootKey>> {
     let view = server.view();
     let left = view.wrapped_root_keys().iter().filter(|root| !remove.contains(&root.seal_id));
     let left: Vec<WrappedRootKey> = left.cloned().collect();
-    let is_open = |root: &WrappedRootKey| server.keyring().has_open_seal(root);
+    let is_open = |root: &WrappedRootKey| match SealKind::from_seal_id(&root.seal_id) {
+        Some(SealKind::File) => files.iter().any(|seal| seal.matches(root)),
+        _ => server.keyring().has_open_seal(root),
+    };
     (!left.is_empty() && !left.iter().any(is_open)).then_some(left)
+}
+
+/// Returns the seals of those files that can be read.
+pub async fn read_seal_files(paths: Vec<PathBuf>) -> Vec<Seal> {
+    let read = move || paths.iter().filter_map(|path| file::open(path).ok()).collect();
+    tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
 /// Removes seals. At least one remaining seal must be open on this node, a passphrase or shares.
@@ -133,8 +144,10 @@ pub fn unverified_remaining_seals(
 pub async fn remove_seals(
     server: &RegionServer,
     remove: Vec<String>,
+    files: &[Seal],
 ) -> Result<(), SealChangeError> {
-    if unverified_remaining_seals(server, &remove).is_some_and(|left| !has_manual_seal(&left)) {
+    let unverified = unverified_remaining_seals(server, &remove, files);
+    if unverified.is_some_and(|left| !has_manual_seal(&left)) {
         return Err(SealChangeError::NoUsableSealLeft);
     }
     let change = state::ChangeSeals { add: Vec::new(), remove };

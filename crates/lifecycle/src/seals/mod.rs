@@ -20,7 +20,8 @@ mod secrets;
 pub use automatic::AutomaticSeals;
 pub use change::{NewSeal, SealStatus, has_manual_seal, seal_setup_warnings, seal_statuses};
 pub use change::{
-    add_seal, add_wrapped_root_key, confirm_seal, remove_seals, unverified_remaining_seals,
+    add_seal, add_wrapped_root_key, confirm_seal, read_seal_files, remove_seals,
+    unverified_remaining_seals,
 };
 pub use error::SealChangeError;
 pub use gate::{OpenedSeal, UnsealError, UnsealGate};

@@ -127,10 +127,12 @@ impl RootOfTrust for AdminService {
             let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
             let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
                 &**self.served_region(&region)?;
+            let new = parse_new_seal(kind)?;
+            if let NewSeal::File(path) = &new {
+                prepared.note_added_file(path.clone());
+            }
             let prepared = prepare.then_some(prepared);
-            let made =
-                seals::add_seal(region, parse_new_seal(kind)?, self.automatic_seals(), prepared)
-                    .await;
+            let made = seals::add_seal(region, new, self.automatic_seals(), prepared).await;
             let made = made.map_err(seal_change_failed)?;
             Ok(proto::AddSealResponse {
                 seal: made.id,
@@ -174,8 +176,11 @@ impl RootOfTrust for AdminService {
         call.change(async move {
             let proto::RemoveSealsRequest { region, seals, careful, secrets } =
                 request.into_inner();
-            let region = self.region(&region)?;
-            if let Some(left) = seals::unverified_remaining_seals(region, &seals)
+            let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
+                &**self.served_region(&region)?;
+            let paths = [self.automatic_seals().files, prepared.added_files()].concat();
+            let files = seals::read_seal_files(paths).await;
+            if let Some(left) = seals::unverified_remaining_seals(region, &seals, &files)
                 .filter(|left| careful && has_manual_seal(left))
             {
                 if secrets.is_empty() {
@@ -190,7 +195,7 @@ impl RootOfTrust for AdminService {
                 )
                 .await?;
             }
-            seals::remove_seals(region, seals).await.map_err(seal_change_failed)?;
+            seals::remove_seals(region, seals, &files).await.map_err(seal_change_failed)?;
             let warnings = self.seal_warnings(region).await?;
             Ok(proto::RemoveSealsResponse { warnings, unproven: false })
         })
