@@ -147,6 +147,11 @@ class TestSealFile:
         assert seals(alone) == {own, other}
         alone.done("seal", "remove", other)
 
+    def test_that_is_gone_is_named_by_diagnose(self, alone):
+        with away(seal_file(alone)):
+            assert alone.situations() == ["SealLost"]
+        assert alone.situations() == ["Serving"]
+
 
 def test_the_only_seal_stays_and_is_warned_of(alone):
     [only] = seals(alone)

@@ -86,15 +86,15 @@ async fn node_report(config: &Config) -> Value {
         fetch_page(config.monitoring_addr, "/readyz"),
         fetch_page(config.monitoring_addr, "/metrics"),
     );
-    let status = value_or_error(status);
-    let situations = situation::find(&status, &config.data_dir, keystead_region::clock::now());
+    let (status, seals) = (value_or_error(status), value_or_error(seals));
+    let situations = situation::find(&status, &seals, config, keystead_region::clock::now());
     json!({
         "Situations": situations.into_iter().map(situation::Situation::to_json).collect::<Value>(),
         "Warnings": config.warnings(),
         "Files": machine::describe_files(config),
         "Status": status,
         "Cluster": value_or_error(cluster),
-        "Seals": value_or_error(seals),
+        "Seals": seals,
         "RootKey": value_or_error(root),
         "Regions": value_or_error(regions),
         "Ready": value_or_error(ready),

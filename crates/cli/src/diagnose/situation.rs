@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use keystead_config::Config;
 use keystead_lifecycle::recovery::{RecoveryError, inspect};
 use keystead_raft::{DiskVerdict, OpenError};
 use keystead_state::ClockLeap;
@@ -17,6 +18,7 @@ pub enum Situation {
     Serving,
     Starting,
     Sealed,
+    SealLost,
     NoQuorum,
     NotReady,
     DiskFull,
@@ -40,6 +42,11 @@ impl Situation {
             Self::Serving => ("The node serves, and knows of no fault.", "Nothing."),
             Self::Starting => ("The node is starting.", "Wait, and read its log."),
             Self::Sealed => ("The node waits for a seal.", "Run `keystead unseal`."),
+            Self::SealLost => (
+                "No seal of the node's configuration would open it after a restart.",
+                "Do not restart it. Restore its seal file, its token or its other KMS, or add a \
+                 seal; `keystead seal status` shows the result.",
+            ),
             Self::NoQuorum => (
                 "The node knows no leader.",
                 "Start the missing members with their disks. If they run, compare their clocks, and \
@@ -109,8 +116,9 @@ impl Situation {
             ),
             Self::NoAnswer => (
                 "The node is stopped or hangs. It has recorded no fault of its disk.",
-                "If the cluster was recovered or restored without it, move its data directory aside. \
-                 Start it with `keystead server`, which checks the disk and asks the members.",
+                "Read its log, and under systemd `systemctl status keystead`. Only if the cluster \
+                 was recovered or restored without it, move its data directory aside. Start it \
+                 with `keystead server`, which checks the disk and asks the members.",
             ),
             Self::Unknown => (
                 "The node does not answer, and its data directory cannot be read.",
@@ -125,10 +133,16 @@ impl Situation {
     }
 }
 
-/// `status` is the output of `keystead status`. The gravest situation comes first.
-pub fn find(status: &Value, data_dir: &Path, now: UnixMillis) -> Vec<Situation> {
+/// `status` and `seals` are the outputs of `keystead status` and `keystead seal status`. The gravest
+/// situation comes first.
+pub fn find(status: &Value, seals: &Value, config: &Config, now: UnixMillis) -> Vec<Situation> {
+    let data_dir = &config.data_dir;
     if let Some(region) = status["Regions"].get(0) {
-        return of_running_node(region, !status["NotReady"].is_null(), now);
+        let none_opens = |all: &Vec<Value>| all.iter().all(|seal| seal["OpensNode"] == false);
+        // A new member lists no seals until it has the state.
+        let listed = seals["Seals"].as_array().filter(|all| !all.is_empty());
+        let is_seal_lost = !config.seals.is_empty() && listed.is_some_and(none_opens);
+        return of_running_node(region, !status["NotReady"].is_null(), is_seal_lost, now);
     }
     let waits = match status["Sealed"].as_bool() {
         Some(true) => Some(Situation::Sealed),
@@ -142,7 +156,12 @@ pub fn find(status: &Value, data_dir: &Path, now: UnixMillis) -> Vec<Situation> 
     if found.is_empty() { vec![Situation::NoAnswer] } else { found }
 }
 
-fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<Situation> {
+fn of_running_node(
+    region: &Value,
+    is_not_ready: bool,
+    is_seal_lost: bool,
+    now: UnixMillis,
+) -> Vec<Situation> {
     let has = |name: &str| !region[name].is_null();
     let clock = region["Clock"].as_str().and_then(|text| text.parse::<UnixMillis>().ok());
     let is_ahead = clock > Some(now.plus(MAX_CLOCK_AHEAD_MS));
@@ -162,9 +181,11 @@ fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<S
         (has_leapt && !is_ahead, Situation::ClockLeapt),
         (region["DiskFull"] == true, Situation::DiskFull),
     ];
-    let found: Vec<_> = found.into_iter().filter_map(|(holds, one)| holds.then_some(one)).collect();
-    let otherwise = if is_not_ready { Situation::NotReady } else { Situation::Serving };
-    if found.is_empty() { vec![otherwise] } else { found }
+    let mut found =
+        Vec::from_iter(found.into_iter().filter_map(|(holds, one)| holds.then_some(one)));
+    found.extend((found.is_empty() && is_not_ready).then_some(Situation::NotReady));
+    found.extend(is_seal_lost.then_some(Situation::SealLost));
+    if found.is_empty() { vec![Situation::Serving] } else { found }
 }
 
 fn of_disk(data_dir: &Path) -> Option<Situation> {
