@@ -37,12 +37,14 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
             machine.await_ready()
             assert machine.run(f"{client}keystead key decrypt <text") == "hi\n"
 
+        [replace] = PAGE["Replace the seal"]
+
         def seal_files():
             return set(re.findall(r"file-\w{8}", machine.run("keystead seal status")))
 
         def replace_the_seal():
             [old] = seal_files()
-            machine.run(FREE_TPM + PAGE["Replace the seal"][0])
+            machine.run(FREE_TPM + replace)
             machine.await_ready()
             machine.run(f"keystead seal remove {old}; {FREE_TPM}systemctl restart keystead")
             assert_serves()
@@ -50,11 +52,15 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
 
         machine.run(*PAGE["Add a second seal first"], input=PASSPHRASE)
         encrypt, remove = PAGE["Encrypt the seal file"]
+        assert not machine.holds(remove.strip()) and machine.holds("test -e /etc/keystead/seal.key")
         machine.run(FREE_TPM + encrypt)
         machine.await_ready()
         machine.run(f"{FREE_TPM}{remove}systemctl restart keystead")
         assert not machine.holds("test -e /etc/keystead/seal.key")
         assert_serves()
+        before = seal_files()
+        assert not machine.holds(f"export SYSTEMD_TPM2_DEVICE={TPM}-away\n{replace.strip()}")
+        assert seal_files() == before
         replace_the_seal()
 
         machine.run(f"{FREE_TPM}tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
