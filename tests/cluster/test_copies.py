@@ -40,8 +40,8 @@ def test_the_original_refuses_a_copy():
 
 def test_a_member_that_moves_is_no_copy():
     """The second time, its recorded address still leads to it."""
-    with running(size=2) as cluster:
-        other, moving = cluster.nodes
+    with running() as cluster:
+        other, moving = cluster.leader, cluster.followers[0]
         moving.ports["peers"] = Member(cluster, 9).ports["peers"]
         for address in (moving.peers, moving.peers.replace("127.0.0.1", "localhost")):
             moving.own["cluster"] = {"advertise": address}
@@ -51,4 +51,4 @@ def test_a_member_that_moves_is_no_copy():
                 return address in {member["Address"] for member in other.members().values()}
 
             eventually(is_recorded, PATIENCE_SECONDS, cluster.describe)
-        assert REFUSED not in other.output()
+        assert not any(REFUSED in node.output() for node in cluster.others(moving))
