@@ -146,7 +146,9 @@ class Home:
 def creator(node, key):
     trail = node.client("cloudtrail", region=key.split(":")[3])
     wanted = [{"AttributeKey": "ResourceName", "AttributeValue": key}]
-    [event] = trail.lookup_events(LookupAttributes=wanted)["Events"]
+    # A node that has dropped old records adds an event about that gap.
+    found = trail.lookup_events(LookupAttributes=wanted)["Events"]
+    [event] = [one for one in found if one["EventName"] != "AuditRecordsMissing"]
     record = json.loads(event["CloudTrailEvent"])
     source = record.get("additionalEventData", {}).get("keysteadSourceAccessKey")
     return record["awsRegion"], record["userIdentity"]["arn"], source
