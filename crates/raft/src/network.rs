@@ -1,17 +1,20 @@
 //! Implements openraft's network traits on a [`Transport`].
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use keystead_types::NodeId;
+use openraft::async_runtime::WatchReceiver;
 use openraft::base::{BoxFuture, BoxStream};
+use openraft::metrics::RaftServerMetrics;
 use openraft::network::{Backoff, RPCOption, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
 use crate::commit_index_guard;
@@ -21,20 +24,30 @@ use crate::snapshot_data::SnapshotData;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
+/// The membership, as Raft publishes it once it has started.
+pub(crate) type WatchedMembership =
+    Arc<OnceLock<WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>>>;
+
 /// Creates one client for each combination of peer and [`ConnectionPurpose`].
+#[derive(Clone)]
 pub(crate) struct NetworkFactory {
     transport: Arc<dyn Transport>,
     divergence: Arc<Divergence>,
+    membership: WatchedMembership,
 }
 
 impl NetworkFactory {
-    pub(crate) fn new(transport: Arc<dyn Transport>, divergence: Arc<Divergence>) -> Self {
-        Self { transport, divergence }
+    pub(crate) fn new(
+        transport: Arc<dyn Transport>,
+        divergence: Arc<Divergence>,
+        membership: WatchedMembership,
+    ) -> Self {
+        Self { transport, divergence, membership }
     }
 
     fn client(&self, target: u64, member: &Member, link: ConnectionPurpose) -> Client {
         let peer = self.transport.peer(Some(NodeId(target)), &member.address, link);
-        Client { peer, divergence: Arc::clone(&self.divergence) }
+        Client { peer, target, address: member.address.clone(), link, factory: self.clone() }
     }
 }
 
@@ -60,7 +73,25 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Openraft's client for one peer.
 pub(crate) struct Client {
     peer: Box<dyn Peer>,
-    divergence: Arc<Divergence>,
+    target: u64,
+    address: String,
+    link: ConnectionPurpose,
+    factory: NetworkFactory,
+}
+
+impl Client {
+    /// Follows a member that has moved: openraft keeps its clients when only an address changes.
+    fn peer(&mut self) -> &mut dyn Peer {
+        let moved = self.factory.membership.get().and_then(|watched| {
+            let metrics = watched.borrow_watched();
+            let member = metrics.membership_config.membership().get_node(&self.target);
+            member.filter(|member| member.address != self.address).cloned()
+        });
+        if let Some(member) = moved {
+            *self = self.factory.client(self.target, &member, self.link);
+        }
+        &mut *self.peer
+    }
 }
 
 type StreamAppendOutput<'s> =
@@ -75,7 +106,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.peer
+        self.peer()
             .append(commit_index_guard::strip_later_leader_commit(request), option.hard_ttl())
             .await
     }
@@ -89,7 +120,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
-            if let Some(pipeline) = self.peer.pipeline() {
+            if let Some(pipeline) = self.peer().pipeline() {
                 let requests = input.map(commit_index_guard::strip_later_leader_commit).boxed();
                 let answers = pipeline.append_stream(requests, option.hard_ttl()).await?;
                 return Ok(answers as BoxStream<'s, _>);
@@ -103,7 +134,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.peer.vote(request, false, option.hard_ttl()).await
+        self.peer().vote(request, false, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -111,7 +142,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.peer.vote(request, true, option.hard_ttl()).await
+        self.peer().vote(request, true, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -121,10 +152,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError> {
-        if self.divergence.has_diverged() {
+        if self.factory.divergence.has_diverged() {
             return Err(NoAnswer("this node has diverged and sends no snapshot".to_owned()).into());
         }
-        self.peer.send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
+        self.peer().send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
     }
 
     /// Retries an unresponsive peer quickly. Openraft's default waits one second before each
@@ -138,6 +169,6 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        self.peer.transfer_leader(request, option.hard_ttl()).await
+        self.peer().transfer_leader(request, option.hard_ttl()).await
     }
 }

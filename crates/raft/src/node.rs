@@ -34,7 +34,7 @@ use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, MachineDropSignal};
 use crate::member::Member;
-use crate::network::NetworkFactory;
+use crate::network::{NetworkFactory, WatchedMembership};
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
@@ -120,10 +120,16 @@ impl Node {
 
             let (replacer, history) = (machine.replacer(), machine.history());
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
-            let network = NetworkFactory::new(Arc::clone(&transport), Arc::clone(&divergence));
+            let membership = WatchedMembership::default();
+            let network = NetworkFactory::new(
+                Arc::clone(&transport),
+                Arc::clone(&divergence),
+                Arc::clone(&membership),
+            );
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
+            membership.get_or_init(|| raft.server_metrics());
             // Elections stay off until other members confirm that this disk was not rolled back.
             raft.runtime_config().elect(false);
             replay_log_if_sole_voter(&raft, format.node_id).await?;
