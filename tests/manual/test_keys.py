@@ -24,6 +24,11 @@ def shape(text):
     return re.sub(r"\s+", " ", VALUES.sub("…", text)).strip()
 
 
+def rows(table):
+    """The lines of a table, in an order of their own."""
+    return sorted(shape(line) for line in table.strip().splitlines())
+
+
 @pytest.mark.runs(
     "docs/keys.md", "Import key material", "Erase deleted key material", "When a key was last used"
 )
@@ -70,7 +75,8 @@ def test_explain(node, text):
     assert shape(node.run(allowed[0])) == shape(allowed[1])
     [(command, said)] = shown(who_can)
     id = re.search(r"--key-id (\S+)", command)[1]
-    assert shape(node.run(command.replace(id, node.environment["key"]))) == shape(said)
+    # The rows are in the order of their accounts, and a service's account has a random id.
+    assert rows(node.run(command.replace(id, node.environment["key"]))) == rows(said)
     [(command, said)] = shown(report)
     headings = re.findall(r"^[A-Z].*:$", said, re.MULTILINE)
     assert headings[-1] in node.run(command)
