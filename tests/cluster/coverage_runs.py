@@ -22,7 +22,7 @@ from unittest import mock
 import audit_answers as answers
 from audit_trail import make_noise, request_id
 from node import ACCOUNT, eventually, features
-from releases import CLUSTER_VERSION, SECOND, THIRD
+from releases import CLUSTER_VERSION, SECOND, WITH_SIGNED_TRAIL
 from sealing import unformed
 
 PATIENCE_SECONDS = 90
@@ -222,7 +222,8 @@ def run(seed, steps=None, release=None):
     rng, tally = random.Random(seed), collections.Counter()
     if steps is None:
         steps = rng.choices(HARMLESS, k=3) + rng.choices(HARMLESS[:3] + LOSING + RETENTION * 2, k=5)
-        release = rng.choice([None, SECOND, THIRD]) if "test-clock" in features() else None
+        origins = [None, SECOND, *WITH_SIGNED_TRAIL]
+        release = rng.choice(origins) if "test-clock" in features() else None
     backup_step = rng.randint(0, [*steps, "restore"].index("restore"))
     with unformed() as cluster:
         history = History(cluster, rng)

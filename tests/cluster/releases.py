@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 # That of the program under test.
-CLUSTER_VERSION = 11
+CLUSTER_VERSION = 12
 CACHE = pathlib.Path(os.environ.get("KEYSTEAD_CACHE", "~/.cache/keystead")).expanduser()
 
 
@@ -58,7 +58,7 @@ class Release:
 
 
 # The oldest first; scripts/build-release reads these lines.
-# The program of 0.2.0 says that it is 0.1.0, and that of 0.3.0 that it is 0.3.0-dev.
+# The program of 0.2.0 says that it is 0.1.0, and those of 0.3.0 and 0.4.0 add "-dev".
 RELEASES = [
     Release(
         version="0.1.0",
@@ -81,6 +81,14 @@ RELEASES = [
         file="keystead-0.3.0.xz",
         sha256="4f86f6b8b0c2cc09cc11ed2d25040d511f2d48621c7924fcfa23b8121ec74ece",
     ),
+    Release(
+        version="0.4.0",
+        commit="57a5a93",
+        cluster_version=11,
+        file="keystead-0.4.0.xz",
+        sha256="9445fff6e48c231eb16391531858fbbc52686dd8f81f047d3cec8cec3b57aaad",
+    ),
 ]
 FIRST, SECOND, THIRD = RELEASES[:3]
 LAST = RELEASES[-1]
+WITH_SIGNED_TRAIL = RELEASES[2:]

@@ -14,7 +14,7 @@ from coverage_runs import PATIENCE_SECONDS, trail_of
 from expect import refused
 from node import eventually
 from people import new_user
-from releases import LAST
+from releases import WITH_SIGNED_TRAIL
 from sealing import unformed
 
 needs_faketime = pytest.mark.skipif(FAKETIME is None, reason="libfaketime is not installed")
@@ -41,18 +41,22 @@ def test_each_call_is_in_every_answer_or_in_a_gap():
 
 @needs_faketime
 @pytest.mark.release
-def test_an_upgrade_counts_the_earlier_uses_and_leaves_no_gap():
-    assert coverage_runs.run(2, ["rotate_root", "remove"], LAST)["in_gaps"] == 0
+@pytest.mark.matrix
+@pytest.mark.parametrize("release", WITH_SIGNED_TRAIL, ids=str)
+def test_an_upgrade_counts_the_earlier_uses_and_leaves_no_gap(release):
+    assert coverage_runs.run(2, ["rotate_root", "remove"], release)["in_gaps"] == 0
 
 
 @pytest.mark.release
-def test_the_last_release_reads_the_trail_after_a_rollback():
+@pytest.mark.matrix
+@pytest.mark.parametrize("release", WITH_SIGNED_TRAIL, ids=str)
+def test_a_release_reads_the_trail_after_a_rollback(release):
     with unformed() as cluster:
         for node in cluster.nodes:
-            node.program = LAST.program()
+            node.program = release.program()
         node, old, _ = cluster.form().nodes
         requests = []
-        for program in None, None, LAST.program():
+        for program in None, None, release.program():
             node.program = program
             requests.append(use_new_key(node.restart())[1])
             for asked in node, old:

@@ -16,7 +16,7 @@ needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="there is neith
 def helm(*arguments, values):
     return subprocess.run(
         ["helm", *arguments, CHART, "--values", "-"],
-        input=json.dumps({"image": {"tag": "0.4.0-dev"}} | values),
+        input=json.dumps({"image": {"tag": "0.5.0-dev"}} | values),
         env=os.environ | {"KUBECONFIG": os.devnull},
         capture_output=True,
         text=True,

@@ -8,7 +8,7 @@ from chart import CHART, needs_helm, render
 from node import ROOT
 
 # The first release had no chart.
-COMMITS = ["74d126e", "afd3e0a"]
+COMMITS = ["74d126e", "afd3e0a", "57a5a93"]
 
 
 @pytest.fixture(params=COMMITS)
