@@ -135,9 +135,35 @@ ADDED_COMMANDS = {
         ("bench", "--seconds", "1", "--rate", "10", "--connections", "1", *JSON),
         ("cluster", "repair"),
     ],
+    "0.4.0": [
+        ("key", "create", "--tag", "a=b", "--key-user", "user/ann", "--multi-region", *JSON),
+        ("key", "create", "--policy", "{policy}", "--origin", "EXTERNAL", *JSON),
+        ("key", "check-policy", "alias/files", "{policy}", "--strict", *JSON),
+        ("key", "usage", "alias/files", "--from-records", *JSON),
+        ("token", "--lasting"),
+        ("audit", "trace", "{access_key}", "--since", "1h", *JSON),
+        ("audit", "verify", "--since", "1h", *JSON),
+        ("backup", "record-drill"),
+        ("backup", "verify", "{archive}", *JSON),
+        ("cluster", "salvage", "{backup}.local", "--all", "--yes", *JSON),
+        ("cluster", "confirm-time", "--yes"),
+        ("cluster", "reset-time", "--yes"),
+    ],
 }
 # On the port for clients.
-ADDED_ROUTES = {"0.2.0": [f"{ACCOUNT}/.well-known/jwks.json"]}
+ADDED_ROUTES = {
+    "0.2.0": [f"{ACCOUNT}/.well-known/jwks.json"],
+    "0.4.0": ["v1/sys/health", "v1/sys/seal-status", "v1/sys/leader"],
+}
+# The variables of the node that turn on what these commands and routes need.
+ADDED_FEATURES = {
+    "0.4.0": {
+        "KEYSTEAD_TRANSIT_ACCOUNT": ACCOUNT,
+        "KEYSTEAD_BACKUP_ARCHIVE": "true",
+        "KEYSTEAD_BACKUP_ARCHIVE_TO": "{archive}",
+        "KEYSTEAD_BACKUP_ARCHIVE_BEFORE_USE": "true",
+    },
+}
 WITHOUT_CONFIGURATION = ("key", "token", "completions", "man-pages", "encrypt", "decrypt", "bench")
 OF_OPERATORS = {"erasure-status", "withdraw"}
 # A user without a policy is denied, a node that runs has its data folder in use, no other Region
@@ -228,6 +254,14 @@ ADDED_SETTINGS = {
         "audit.s3_region": "us-east-1",
         "audit.s3_endpoint": "https://localhost:9000",
     },
+    "0.4.0": {
+        "transit.account": ACCOUNT,
+        "transit.mounts": "other",
+        "seal.copied_from": "{folder}",
+        "backup.archive": "true",
+        "backup.archive_to": "s3://archive/prefix",
+        "backup.archive_before_use": "true",
+    },
 }
 # Lists of tables, which have no variables.
 ADDED_TABLES = {
@@ -260,9 +294,12 @@ ADDED_TABLES = {
     """,
 }
 
+# Every sample has the last release, whose interface includes those of the earlier ones.
+EARLIER = [pytest.param(release, marks=pytest.mark.matrix) for release in RELEASES[:-1]]
+
 pytestmark = [
     pytest.mark.release,
-    pytest.mark.parametrize("release", RELEASES, ids=str),
+    pytest.mark.parametrize("release", [*EARLIER, LAST], ids=str),
 ]
 
 
@@ -322,6 +359,10 @@ def uses(program, release):
         [node] = cluster.nodes
         node.program = program
         node.own["backup"] = {"folder": str(cluster.folder)}
+        (archive := cluster.folder / "archive").mkdir()
+        for variables in until(release, ADDED_FEATURES):
+            for name, value in variables.items():
+                node.environment[name] = value.format(archive=archive)
         node.configure()
         initialise(node)
         node.start()
@@ -332,6 +373,7 @@ def uses(program, release):
         made, piped, said = {"declared": declared, "backup": backup}, "text", {}
         made |= {"pages": cluster.folder / "pages", "log": cluster.folder / "empty.log"}
         made |= {"policy": cluster.folder / "policy.json", "signature": cluster.folder / "sig"}
+        made |= {"archive": archive, "access_key": key}
         made["log"].touch()
         made["policy"].write_text(json.dumps(KEY_POLICY))
         for command in itertools.chain(COMMANDS, *until(release, ADDED_COMMANDS)):
