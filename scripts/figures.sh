@@ -2,7 +2,7 @@
 # Helpers of the scripts that measure. Sourced after lib.sh.
 
 # What is measured has the release profile, and never the feature test-clock.
-OPTIMISED=(--release --manifest-path "$ROOT/Cargo.toml" --workspace --bins)
+OPTIMISED=(--release --manifest-path "$ROOT/Cargo.toml" --workspace --exclude keystead-shared-features --bins)
 
 # build_optimised: builds the program and the checks with the release profile and exports
 # KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both name some that are built.

@@ -8,6 +8,8 @@ ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 # Everything built or downloaded is kept outside the checkout, so that clones share it.
 CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
+# Incremental builds would double the size of the cache. They pay only for those who edit the code.
+export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
 # The tests run in other folders.
 for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
@@ -62,6 +64,9 @@ forget_other_checkouts() {
 # The program with a clock that tests can move, the checks, and the tests of the crates have the same
 # features, so that everything is compiled once.
 TESTED=(--manifest-path "$ROOT/Cargo.toml" --workspace --features test-clock)
+# A first try needs no seal in another KMS, and that takes a third of the time. The second crate gives the
+# outside crates the features that they have in the tests, which then reuse them.
+QUICKSTART=(--manifest-path "$ROOT/Cargo.toml" -p keystead -p keystead-shared-features --no-default-features)
 
 # build_tested: builds the program and the checks, unless KEYSTEAD_BIN and KEYSTEAD_HARNESS name some
 # that are built.
@@ -96,8 +101,7 @@ build_for_use() {
   need "$PROGRAMS_OF_BUILD"
   need_toolchain
   say "building; that takes some ten minutes the first time"
-  # A first try needs no seal in another KMS, and that takes a third of the time.
-  cargo build --manifest-path "$ROOT/Cargo.toml" -p keystead --no-default-features
+  cargo build "${QUICKSTART[@]}"
 }
 
 # harness: the path of the program with the checks.
