@@ -3,7 +3,7 @@
 import pytest
 from cluster import running
 
-pytest_plugins = ["needs", "share"]
+pytest_plugins = ["needs", "share", "temporary"]
 
 # The files that take longest, in this order: begun last, they would keep everybody waiting.
 LONG = "upgrade recovery seals outages peer_wire membership succession root revocation".split()

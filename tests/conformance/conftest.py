@@ -15,7 +15,7 @@ from key_stores import Backends
 from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node, features, serving
 from regions import Connected
 
-pytest_plugins = ["declaring", "needs", "share"]
+pytest_plugins = ["declaring", "needs", "share", "temporary"]
 
 ACCOUNTS = [
     argument

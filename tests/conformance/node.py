@@ -306,6 +306,8 @@ class Server(Process):
             "listen": {"clients": "127.0.0.1:0", "operations": "127.0.0.1:0"},
             "seal": {"path": str(self.folder / "seal.key")},
             "audit": {"path": str(self.folder / "audit.json")},
+            # A node reserves a quarter of this on its disk, and 64 MiB by default.
+            "storage": {"min_free": "4MiB"},
         }
         for name, section in self.settings.items():
             own = sections.get(name)
