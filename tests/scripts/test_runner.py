@@ -4,22 +4,10 @@ import os
 import re
 import shlex
 import shutil
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
+from clones import PYTEST, ROOT, parts_of
 
-ROOT = Path(__file__).resolve().parents[2]
-COPIED = [
-    ".ci/run",
-    "crates/keystead/commit",
-    "rust-toolchain.toml",
-    "tests/allowed-skips.txt",
-    "tests/cluster/releases.py",
-    "tests/conformance/share.py",
-]
-PYTEST = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
 SKIPPING = """
 import pytest
 def test_runs(): assert True
@@ -36,67 +24,6 @@ def test_slow(number): assert True
 @pytest.mark.parametrize("number", range(30))
 def test_cell(number): assert True
 """
-
-
-class Clone:
-    def __init__(self, folder):
-        self.root, self.bin = folder / "a clone", folder / "bin"
-        shutil.copytree(ROOT / "scripts", self.root / "scripts")
-        for name in COPIED:
-            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, self.root / name)
-        for part in (self.root / "scripts/parts").iterdir():
-            self.part(part.name, "")
-        # No test may install anything, and nothing seems to be missing.
-        self.bin.mkdir()
-        for name in "apt-get", "sudo":
-            self.program(name, f'echo "{name} was called" >&2; exit 1')
-        self.lacks("nothing")
-        kept = ("HOME", "CARGO_HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN")
-        self.environment = {name: os.environ[name] for name in kept if name in os.environ}
-        self.environment["PATH"] = f"{self.bin}:{os.environ['PATH']}"
-        self.environment["KEYSTEAD_CACHE"] = str(folder / "cache")
-        self.git("init")
-        self.commit("first")
-
-    def git(self, *arguments):
-        who = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
-        assert self.run("git", *who, *arguments).returncode == 0
-
-    def commit(self, subject):
-        self.git("commit", "--allow-empty", "--no-verify", "--no-gpg-sign", "-m", subject)
-
-    def part(self, name, body):
-        head = '#!/usr/bin/env bash\nset -euo pipefail\n. "$(dirname "$0")/../lib.sh"\n'
-        (self.root / "scripts/parts" / name).write_text(head + body + "\n")
-
-    def program(self, name, body):
-        (self.bin / name).write_text(f"#!/bin/sh\n{body}\n")
-        (self.bin / name).chmod(0o755)
-
-    def lacks(self, *programs):
-        with (self.root / "scripts/system.sh").open("a") as file:
-            file.write(f'have() {{ [[ " {" ".join(programs)} " != *" $1 "* ]]; }}\n')
-
-    def run(self, *command, **variables):
-        return subprocess.run(
-            command,
-            cwd=self.root,
-            env=self.environment | variables,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-
-
-@pytest.fixture
-def clone(tmp_path):
-    return Clone(tmp_path)
-
-
-def parts_of(done):
-    return re.findall(r"^(\S+) +(?:passed|skipped|failed)", done.stdout, re.MULTILINE)
 
 
 def test_every_part_is_basic_or_extra(clone):
@@ -148,7 +75,6 @@ def test_relative_paths_hold_in_other_folders(clone):
 
 
 def test_quotes_in_the_name_of_the_cache_delete_nothing(clone):
-    shutil.copy(ROOT / "Cargo.lock", clone.root)
     (clone.root / "and").mkdir()
     done = clone.run("scripts/rocksdb", KEYSTEAD_CACHE=f"{clone.bin}/Bob's and Al's")
     assert "compiling RocksDB" in done.stdout
@@ -318,7 +244,6 @@ def test_nothing_beside_the_clone_is_executed(clone):
     program.parent.mkdir(parents=True)
     program.write_text("#!/bin/sh\necho executed >&2\n")
     program.chmod(0o755)
-    shutil.copy(ROOT / "Cargo.lock", clone.root)
     # It has no Cargo.toml, so it fails when it begins to compile.
     done = clone.run("scripts/rocksdb")
     assert "compiling RocksDB" in done.stdout

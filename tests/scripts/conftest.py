@@ -1,0 +1,9 @@
+"""What the tests of the scripts share."""
+
+import pytest
+from clones import Clone
+
+
+@pytest.fixture
+def clone(tmp_path):
+    return Clone(tmp_path)
