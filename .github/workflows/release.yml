@@ -10,16 +10,11 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The tests build the releases from their commits, and compare with them.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/prepare
-      - run: .ci/run
+    uses: ./.github/workflows/in-debian.yml
+    with:
+      commands: |
+        scripts/parts/deny --fetch
+        .ci/run --deadline=none
 
   build:
     runs-on: ubuntu-24.04
@@ -48,21 +43,10 @@ jobs:
 
   test-packages:
     needs: build
-    runs-on: ubuntu-24.04
-    timeout-minutes: 180
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/prepare
-      - uses: actions/download-artifact@v4
-        with: {name: dist, path: dist}
-      # In place of Ubuntu's, which has no packages for arm64 at its usual address.
-      - run: rm -rf ~/.cache/keystead/image-debs
-      - uses: actions/download-artifact@v4
-        with: {name: debs, path: ~/.cache/keystead/image-debs}
-      - run: scripts/build-release && scripts/release test dist
+    uses: ./.github/workflows/in-debian.yml
+    with:
+      with-packages: true
+      commands: scripts/build-release && scripts/release test dist
 
   publish:
     needs: [test, test-packages]

@@ -14,14 +14,8 @@ concurrency:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The tests build the releases from their commits, and compare with them.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/prepare
-      - name: Run all parts, with this commit's sample
-        run: .ci/run
+    uses: ./.github/workflows/in-debian.yml
+    with:
+      commands: |
+        scripts/parts/deny --fetch
+        .ci/run --deadline=none

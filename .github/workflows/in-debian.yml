@@ -1,0 +1,82 @@
+name: in-debian
+
+# Runs tests for the other workflows. They run in Debian 12, because they install the program that they have built
+# in that system, which lacks the glibc of the runner's Ubuntu. They also need Debian's `aws` and Compose.
+on:
+  workflow_call:
+    inputs:
+      commands:
+        description: A Bash script
+        type: string
+        required: true
+      with-packages:
+        description: Downloads the packages of a release first
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    container:
+      image: rust:1.95-bookworm
+      # The tests make networks and mounts, and start a Docker engine of their own.
+      options: --privileged --init --cgroupns=host --shm-size=1g
+      volumes:
+        # That engine cannot keep its layers on the container's overlay file system.
+        - /tmp:/tmp
+        - /usr/local/lib/android:/unused/android
+        - /usr/local/.ghcup:/unused/haskell
+        - /usr/share/dotnet:/unused/dotnet
+    defaults:
+      run:
+        shell: bash
+    env:
+      # The machines of tests/manual see only the root file system, and the home directory is a mount.
+      KEYSTEAD_CACHE: /var/cache/keystead
+      # As in .ci/run, so that all workflows can use one cache.
+      CARGO_PROFILE_DEV_DEBUG: "false"
+    steps:
+      # GitHub promises only 14 GB. A runner of your own would not get these toolchains back.
+      - name: Free the disk of unused toolchains
+        if: runner.environment == 'github-hosted'
+        run: find /unused -mindepth 2 -delete && df -h /
+      - name: Install the tools
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends sudo xxd zstd
+          rustup component add clippy rustfmt
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          # The tests build the releases from their commits, and compare with them.
+          fetch-depth: 0
+          persist-credentials: false
+      # Debian's versions of these three are too old.
+      - uses: actions/setup-go@v5
+        with: {go-version: stable, cache: false}
+      - uses: actions/setup-node@v4
+        with: {node-version: 20}
+      - uses: azure/setup-kubectl@v4
+      # It installs actionlint and some of the clients.
+      - uses: mamba-org/setup-micromamba@v2
+        with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
+      # No older cache is restored: Cargo never removes what it compiled for other dependencies.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ${{ env.KEYSTEAD_CACHE }}
+            /usr/local/cargo/registry
+          key: debian-${{ hashFiles('rust-toolchain.toml', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
+      - name: Install the packages that all tests need
+        run: . scripts/lib.sh && need "$PROGRAMS_OF_BUILD" "$PROGRAMS_OF_TESTS" "${PROGRAMS_OF[@]}"
+      - if: inputs.with-packages
+        uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      - name: Run the tests
+        env:
+          COMMANDS: ${{ inputs.commands }}
+        run: bash -euo pipefail -c "$COMMANDS"
