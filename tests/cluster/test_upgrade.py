@@ -5,6 +5,7 @@ import json
 import os
 
 import pytest
+import upgrade_runs
 from cluster import running
 from importing import import_material, new_external_key
 from node import OTHER_REGION, eventually
@@ -167,6 +168,12 @@ def test_node_by_node(release):
             PATIENCE_SECONDS,
             cluster.describe,
         )
+
+
+@pytest.mark.slow
+def test_the_leadership_moves_between_the_versions_and_no_call_fails(release):
+    calls, failures, _ = upgrade_runs.run(release, full=True)
+    assert failures == [] and calls["decrypt"]
 
 
 def test_a_primary_moves_to_a_region_of_a_released_version(release):

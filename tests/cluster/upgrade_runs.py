@@ -2,9 +2,10 @@
 
     python upgrade_runs.py full|half NUMBER [VERSION...]
 
-`full` upgrades three nodes one by one; `half` upgrades two and puts them back. Callers use the AWS
-SDK with its usual retries behind a load balancer. Prints a line of figures for each release, or
-for those named, and ends with status 1 if a call failed or anything was lost.
+`full` upgrades three nodes one by one; `half` upgrades two and puts them back. While the versions
+are mixed, the leadership moves between them in both directions: see leader_changes.py. Callers use
+the AWS SDK with its usual retries behind a load balancer. Prints figures for each release, or for
+those named, and ends with status 1 if a call failed or anything was lost.
 """
 
 import random
@@ -16,6 +17,7 @@ from collections import Counter
 from balancer import Balancer
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from leader_changes import move_between_versions
 from node import ACCOUNT, eventually, new_client
 from releases import CLUSTER_VERSION, RELEASES
 from sealing import unformed
@@ -96,18 +98,30 @@ def replace(node, program):
     time.sleep(PAUSE_SECONDS)
 
 
+def alarms_of(cluster):
+    """Each start of a node begins a new log, so this is asked between the steps, too."""
+    logs = {node.name: node.output() for node in cluster.nodes}
+    return {f"{name}: {alarm}" for name, log in logs.items() for alarm in ALARMS if alarm in log}
+
+
 def run(release, full):
-    """One upgrade. Gives the calls that were answered and what failed."""
-    released = release.program()
+    """One upgrade. Gives the calls that were answered, what failed, and the changes of leader."""
+    released, changes, alarms = release.program(), Counter(), set()
     with unformed() as cluster:
         for node in cluster.nodes:
             node.program = released
         cluster.form()
         with Balancer(cluster.nodes) as balancer, Load(cluster, balancer.port) as load:
             time.sleep(PAUSE_SECONDS)
-            for node in cluster.nodes if full else cluster.nodes[:2]:
+            for node in cluster.nodes[:2]:
                 replace(node, None)
-            if not full:
+                for change in move_between_versions(cluster):
+                    changes[change] += 1
+                    time.sleep(PAUSE_SECONDS)
+                    alarms |= alarms_of(cluster)
+            if full:
+                replace(cluster.nodes[2], None)
+            else:
                 for node in cluster.nodes[:2]:
                     replace(node, released)
 
@@ -122,25 +136,27 @@ def run(release, full):
             kms = cluster.nodes[number % len(cluster.nodes)].client()
             if number % 20 == 0 and kms.decrypt(CiphertextBlob=blob)["Plaintext"] != key.encode():
                 load.failures.append(f"{key} is lost")
+        load.failures += sorted(alarms | alarms_of(cluster))
         for node in cluster.nodes:
-            log = node.output()
-            load.failures += [f"{node.name}: {alarm}" for alarm in ALARMS if alarm in log]
             if node.status().get("UnconfirmedSeconds"):
                 load.failures.append(f"{node.name} has seen the clock leap")
-        return load.calls, load.failures
+        return load.calls, load.failures, changes
 
 
 def repeat(release, kind, number):
     """Prints the figures of one release, and returns whether anything failed."""
-    calls, failures = Counter(), []
+    calls, failures, changes = Counter(), [], Counter()
     for _ in range(number):
-        answered, failed = run(release, kind == "full")
+        answered, failed, moved = run(release, kind == "full")
         calls += answered
         failures += failed
+        changes += moved
     for failure in failures[:20]:
         print(failure, file=sys.stderr)
     what = f"upgrades from {release}" + ("" if kind == "full" else " of two nodes, put back")
     print(f"figures: {number} {what}: {calls.total()} calls, {len(failures)} failed", flush=True)
+    for change, count in sorted(changes.items()):
+        print(f"  {change}: {count}", flush=True)
     return bool(failures)
 
 

@@ -33,7 +33,7 @@ def test_a_cluster_moves_there_and_back_without_a_failed_call():
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_a_cluster_of_a_release_moves_to_the_fips_build(release):
-    calls, failures = run(release, full=True)
+    calls, failures, _ = run(release, full=True)
     assert failures == [] and calls["decrypt"] > 100
     print(dict(calls))
 
