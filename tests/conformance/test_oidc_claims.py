@@ -78,8 +78,26 @@ def test_the_report_names_the_roles_to_check(provider):
     assert found == [{"RoleArn": tested, "ConditionKey": f"{ISSUER.name.lower()}:groups"}]
 
 
-def test_the_request_cannot_rename_the_session(provider):
-    role, claim = provider.role(), "https://aws.amazon.com/role_session_name"
-    assert provider.outcome(role, {claim: "ada"}) == "OK"
-    assert provider.outcome(role, {claim: "ada"}, name="Ada") == "ValidationError"
-    assert provider.outcome(role, {claim: "a d a"}) == "InvalidIdentityToken"
+@pytest.mark.parametrize("claim", ["role_session_name", "https://aws.amazon.com/role_session_name"])
+@pytest.mark.parametrize(("claimed", "name"), [("ada", "ada"), ("a d a", "subject-7")])
+def test_the_request_cannot_rename_the_session(provider, claim, claimed, name):
+    token = ISSUER.token(aud="cli", sub="subject-7", **{claim: claimed})
+    session = provider.server.client("sts").assume_role_with_web_identity(
+        RoleArn=provider.role(), WebIdentityToken=token, RoleSessionName="botocore-session-1"
+    )
+    assert session["AssumedRoleUser"]["Arn"].endswith(f"/{name}")
+
+
+def test_the_trust_policy_sees_the_claimed_name(provider):
+    role = provider.role()
+    statement = {
+        "Effect": "Allow",
+        "Principal": {"Federated": provider.arn},
+        "Action": "sts:AssumeRoleWithWebIdentity",
+        "Condition": {"StringEquals": {f"{ISSUER.name}:aud": "cli", "sts:RoleSessionName": "ada"}},
+    }
+    provider.iam.update_assume_role_policy(
+        RoleName=role.rpartition("/")[2], PolicyDocument=json.dumps({"Statement": statement})
+    )
+    assert provider.outcome(role, {"role_session_name": "ada"}, name="eve") == "OK"
+    assert provider.outcome(role, {"role_session_name": "eve"}, name="ada") == "AccessDenied"

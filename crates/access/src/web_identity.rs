@@ -39,7 +39,7 @@ impl WebIdentityContext<'_> {
         let identity = WebIdentity::verify(&self, token, role)?;
         let input = sts::AssumeRoleWithWebIdentityRequest {
             role_arn: Some(role.to_string()),
-            role_session_name: Some(session_name(&identity.claims.subject)),
+            role_session_name: Some(identity.subject_session_name()),
             ..Default::default()
         };
         identity.assume_role(&self, &input, role, |_| {}).map(|(session, _)| session)
@@ -100,24 +100,19 @@ impl<'a> WebIdentity<'a> {
         Ok(Self { provider, claims, audience })
     }
 
-    /// Returns the session name that the token claims, or else one for its subject.
-    pub fn session_name(&self) -> String {
-        let claimed = self.claims.session_claims().ok().and_then(|claims| claims.session_name);
-        claimed.unwrap_or_else(|| session_name(&self.claims.subject))
+    /// Returns a session name for the token's subject.
+    pub fn subject_session_name(&self) -> String {
+        session_name(&self.claims.subject)
     }
 
-    /// Refuses another session name than the token's, so that people cannot choose theirs.
-    pub fn check_session_name(&self, requested: Option<&str>) -> Result<(), Fault> {
+    /// Returns the session name that the token claims. For an invalid name it returns that of the
+    /// subject, because replacing characters could give the name of another person.
+    pub fn claimed_session_name(&self) -> Result<Option<String>, Fault> {
         let claims = self.claims.session_claims().map_err(messages::invalid_identity_token)?;
-        match claims.session_name {
-            Some(claimed) if claimed != session_name(&claimed) => {
-                Err(messages::invalid_identity_token(TokenError::InvalidClaim("role_session_name")))
-            }
-            Some(claimed) if requested.is_some_and(|name| name != claimed) => {
-                Err(messages::session_name_differs(claimed))
-            }
-            _ => Ok(()),
-        }
+        Ok(claims.session_name.map(|claimed| match claimed == session_name(&claimed) {
+            true => claimed,
+            false => self.subject_session_name(),
+        }))
     }
 
     /// Returns a new role session and its principal, if the role's trust policy allows the request.
@@ -156,7 +151,7 @@ impl<'a> WebIdentity<'a> {
         let tag = |(key, value)| sts::Tag { key: Some(key), value: Some(value) };
         let request = sts::AssumeRoleRequest {
             role_arn: input.role_arn.clone(),
-            role_session_name: input.role_session_name.clone().or(claimed.session_name),
+            role_session_name: input.role_session_name.clone(),
             policy_arns: input.policy_arns.clone(),
             policy: input.policy.clone(),
             duration_seconds,

@@ -176,7 +176,7 @@ pub struct SessionClaims {
     pub tags: Vec<(String, String)>,
     pub transitive_tag_keys: Vec<String>,
     pub source_identity: Option<String>,
-    /// The session name. A request cannot name another one.
+    /// The session name. It replaces the name in a request.
     pub session_name: Option<String>,
 }
 

@@ -273,11 +273,6 @@ pub fn chained_session_too_long() -> Fault {
     Fault::new(FaultCode::ValidationError, text)
 }
 
-pub fn session_name_differs(claimed: impl Display) -> Fault {
-    let text = format!("RoleSessionName must be {claimed}, as in the claim role_session_name.");
-    Fault::new(FaultCode::ValidationError, text)
-}
-
 pub fn duplicate_session_tags() -> Fault {
     let text = "Duplicate tag keys found. Please note that Tag keys are case insensitive.";
     Fault::new(FaultCode::InvalidParameterValue, text)

@@ -28,7 +28,7 @@ pub(super) fn handle_unnamed<'a>(
     call: &'a UnsignedCall<'a>,
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
-    run(call, event, |identity| Some(identity.session_name()))
+    run(call, event, |identity| Some(identity.subject_session_name()))
 }
 
 /// Returns the name of a session whose request has none.
@@ -76,8 +76,10 @@ fn respond(
     // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
     call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
-    input.role_session_name = input.role_session_name.take().or_else(|| default_name(&identity));
-    identity.check_session_name(input.role_session_name.as_deref())?;
+    // The claim wins, so that people cannot choose their name. Another name in the request is no
+    // error, because SDKs make one up.
+    let name = identity.claimed_session_name()?.or(input.role_session_name.take());
+    input.role_session_name = name.or_else(|| default_name(&identity));
     let (session, principal) = identity.assume_role(&at, &input, &arn, |why| {
         event.additional_data_mut().keystead_decision = Some(why.to_string())
     })?;
