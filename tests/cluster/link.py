@@ -21,16 +21,16 @@ class Link:
     - `double`, `swap`: the share of pieces that come twice, or after the next one
     """
 
-    def __init__(self, target, seed=1):
-        host, _, port = target.rpartition(":")
-        self.target = (host, int(port))
+    def __init__(self, target, seed=1, port=0):
+        host, _, target_port = target.rpartition(":")
+        self.target = (host, int(target_port))
         self.is_cut, self.delay, self.damage, self.double, self.swap = False, 0, 0, 0, 0
         self.carried = 0
         # With a list, every connection is kept: what the caller says, and what it is answered.
         self.kept = None
         self._random = random.Random(seed)
         self._open, self._lock = set(), threading.Lock()
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = socket.create_server(("127.0.0.1", port))
         self.address = "127.0.0.1:%d" % self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -47,6 +47,9 @@ class Link:
 
     def close(self):
         self.cut()
+        # Without this, the thread that waits in `accept` would keep the port.
+        with contextlib.suppress(OSError):
+            self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
 
     def _accept(self):

@@ -73,4 +73,4 @@ def test_another_person_does_not(recipe, tmp_path, person):
 
 def test_a_member_cannot_take_another_name(recipe, tmp_path):
     status, said = recipe.sign_in(tmp_path, "ada", AWS_ROLE_SESSION_NAME="bob")
-    assert status == 3 and "RoleSessionName must be ada" in said
+    assert status == 0 and re.search(r"the session is \S+/ada$", said, re.M)

@@ -12,6 +12,7 @@ use keystead_types::UnixMillis;
 use serde_json::Value;
 
 use crate::credentials::Credentials;
+use crate::signing_region::SigningRegion;
 use crate::sts;
 use crate::transport::{
     MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, may_be_done, send,
@@ -25,23 +26,35 @@ pub struct OutcomeUnknown(&'static str);
 #[derive(Clone)]
 pub struct Client {
     endpoint: Uri,
-    region: String,
+    region: SigningRegion,
     credentials: Credentials,
 }
 
 impl Client {
     pub fn new(endpoint: Uri, region: &str, credentials: Credentials) -> Self {
-        Self { endpoint, region: region.to_owned(), credentials }
+        Self::in_region(endpoint, SigningRegion::Fixed(region.to_owned()), credentials)
     }
 
+    pub(crate) fn in_region(
+        endpoint: Uri,
+        region: SigningRegion,
+        credentials: Credentials,
+    ) -> Self {
+        Self { endpoint, region, credentials }
+    }
+
+    /// Returns the Region. That of a profile is certain only after the first successful call.
     pub fn region(&self) -> &str {
-        &self.region
+        self.region.name()
     }
 
     /// Overrides the Region that requests are signed for, unless `region` is `None`.
     #[must_use]
     pub fn with_region(self, region: Option<&str>) -> Self {
-        Self { region: region.map_or(self.region, str::to_owned), ..self }
+        Self {
+            region: region.map_or(self.region, |name| SigningRegion::Fixed(name.into())),
+            ..self
+        }
     }
 
     /// Calls a KMS operation on a new connection.
@@ -69,10 +82,14 @@ impl Client {
         input: &Value,
         header: Option<(&'static str, &str)>,
     ) -> Result<Value> {
-        let headers = Vec::from_iter(json_headers(target).into_iter().chain(header));
-        let request = self.signed_request(service, &headers, serde_json::to_vec(input)?)?;
-        let response = send(&self.endpoint, request).await?;
-        self.parse_response((response.status().as_u16(), response.into_body()))
+        let headers = &Vec::from_iter(json_headers(target).into_iter().chain(header));
+        let call_in = |region| async move {
+            let request =
+                self.signed_request(region, service, headers, serde_json::to_vec(input)?)?;
+            let response = send(&self.endpoint, request).await?;
+            self.parse_response((response.status().as_u16(), response.into_body()))
+        };
+        self.region.call(call_in).await
     }
 
     /// Calls a KMS operation on a pooled connection, without a timeout.
@@ -82,9 +99,19 @@ impl Client {
         operation: &str,
         input: &Value,
     ) -> Result<Value> {
+        self.region.call(|region| self.call_pooled_in(region, pool, operation, input)).await
+    }
+
+    async fn call_pooled_in(
+        &self,
+        region: &str,
+        pool: &PooledClient,
+        operation: &str,
+        input: &Value,
+    ) -> Result<Value> {
         let target = format!("TrentService.{operation}");
         let mut request =
-            self.signed_request("kms", &json_headers(&target), serde_json::to_vec(input)?)?;
+            self.signed_request(region, "kms", &json_headers(&target), serde_json::to_vec(input)?)?;
         let mut url = self.endpoint.clone().into_parts();
         url.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
@@ -114,7 +141,7 @@ impl Client {
             error["message"].as_str().unwrap_or(json_string_field(&error, "Message")).into();
         if message.contains("scoped to a valid region") {
             let sources = "--region, AWS_REGION and the profile in ~/.aws/config choose it";
-            message = format!("The Region is {}; {sources}. {message}", self.region);
+            message = format!("The Region is {}; {sources}. {message}", self.region());
         }
         Err(ServiceError { code, message }.into())
     }
@@ -139,10 +166,14 @@ impl Client {
         fields: &[(&str, &str)],
     ) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", version)];
-        let body = encode_form(common.into_iter().chain(fields.iter().copied()));
-        let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
-        let request = self.signed_request(service, &content, body.into_bytes())?;
-        sts::call_sts(&self.endpoint, request).await
+        let body = &encode_form(common.into_iter().chain(fields.iter().copied()));
+        let call_in = |region| async move {
+            let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
+            let request =
+                self.signed_request(region, service, &content, body.clone().into_bytes())?;
+            sts::call_sts(&self.endpoint, request).await
+        };
+        self.region.call(call_in).await
     }
 
     /// Returns the id of the caller's account.
@@ -154,6 +185,7 @@ impl Client {
 
     fn signed_request(
         &self,
+        region: &str,
         service: &str,
         content: &[(&'static str, &str)],
         body: Vec<u8>,
@@ -169,11 +201,11 @@ impl Client {
             secret_access_key: &self.credentials.secret_access_key,
             session_token: self.credentials.session_token.as_ref().map(|token| token.as_str()),
         };
-        signed_post(&credentials, &self.region, service, headers, body.into())
+        signed_post(&credentials, region, service, headers, body.into())
     }
 }
 
-fn json_headers(target: &str) -> [(&'static str, &str); 2] {
+pub(crate) fn json_headers(target: &str) -> [(&'static str, &str); 2] {
     [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", target)]
 }
 

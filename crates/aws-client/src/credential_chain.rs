@@ -7,14 +7,21 @@ use http::Uri;
 
 use crate::client::Client;
 use crate::credentials::Credentials;
+use crate::endpoints::{self, DEFAULT_ENDPOINT};
 use crate::settings::{self, parse_endpoint};
-use crate::shared_files::{Section, SharedFiles, config_path, credentials_path, variable};
+use crate::shared_files::{
+    Section, SharedFiles, config_path, credentials_path, read_if_present, variable,
+};
+use crate::signing_region::SigningRegion;
 use crate::sts::{self, DEFAULT_SESSION_NAME, RoleToAssume};
-use crate::transport::is_of_aws;
+use crate::transport::{error_code, is_of_aws, may_be_done};
+use crate::warning::warn;
 
-const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
 /// The settings of profiles that only AWS can serve.
 const AWS_SIGN_INS: [&str; 3] = ["sso_session", "sso_start_url", "login_session"];
+/// The errors of STS that say nothing about the role.
+const TEMPORARY_ERRORS: [&str; 4] =
+    ["IDPCommunicationError", "InternalFailure", "ServiceUnavailable", "Throttling"];
 const EXPORT_ADVICE: &str =
     "use a profile with `credential_process = aws configure export-credentials --profile NAME`";
 
@@ -23,23 +30,33 @@ impl Client {
     pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
         let endpoint = match endpoint {
             Some(url) => parse_endpoint(url)?,
-            None => settings::endpoint("kms")?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT)),
+            None => {
+                endpoints::of_service("kms").await?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT))
+            }
         };
+        let region = SigningRegion::from_environment()?;
         // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
-        let (region, use_variables) = (settings::region()?, settings::profile_option().is_none());
+        let use_variables = settings::profile_option().is_none();
         if use_variables && let Some(credentials) = Credentials::from_variables()? {
-            return Ok(Self::new(endpoint, &region, credentials));
+            return Ok(Self::in_region(endpoint, region, credentials));
         }
-        let sts = settings::separate_sts_endpoint()?.or_else(|| Some(endpoint.clone()));
-        let chain = CredentialChain { files: SharedFiles::read()?, sts, region: &region };
-        let credentials = Box::pin(chain.find(&settings::profile_name(), use_variables)).await?;
-        Ok(Self::new(endpoint, &region, credentials))
+        let sts = endpoints::of_separate_sts().await?.or_else(|| Some(endpoint.clone()));
+        let chain =
+            CredentialChain { files: settings::shared_files()?, sts, region: region.name() };
+        let name = settings::profile_name();
+        let credentials = match Box::pin(chain.find(&name, use_variables)).await {
+            Err(error) if !settings::is_profile_chosen() && !is_temporary(&error) => {
+                Box::pin(chain.find_without_role(&name, error)).await?
+            }
+            found => found?,
+        };
+        Ok(Self::in_region(endpoint, region, credentials))
     }
 
     /// Creates a client with the credentials of a profile, whatever the environment says.
     pub async fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
         let sts = Some(endpoint.clone()).filter(|endpoint| !is_of_aws(endpoint));
-        let chain = CredentialChain { files: SharedFiles::read()?, sts, region };
+        let chain = CredentialChain { files: SharedFiles::read_available(), sts, region };
         Ok(Self::new(endpoint, region, chain.find(profile, false).await?))
     }
 }
@@ -83,6 +100,21 @@ impl CredentialChain<'_> {
         Ok(credentials)
     }
 
+    /// The role of a profile that nobody chose may be a role at AWS. After it has failed with
+    /// `error`, this returns the web identity of the variables or the key of the credentials file.
+    async fn find_without_role(&self, name: &str, error: anyhow::Error) -> Result<Credentials> {
+        let has_role = self.files.profile(name).is_some_and(|it| it.get("role_arn").is_some());
+        let has_key =
+            self.files.in_credentials(name).is_some_and(|it| it.get("aws_access_key_id").is_some());
+        let has_token =
+            variable("AWS_ROLE_ARN").and(variable("AWS_WEB_IDENTITY_TOKEN_FILE")).is_some();
+        if !(has_role && (has_key || has_token)) {
+            return Err(error);
+        }
+        warn(&format!("the role of profile {name} is not used: {error:#}"));
+        self.own_credentials(name, &Section::default(), true).await?.ok_or(error)
+    }
+
     async fn own_credentials(
         &self,
         name: &str,
@@ -100,6 +132,8 @@ impl CredentialChain<'_> {
             let found = role.assume_with_token_file(Path::new(&file)).await?;
             return Credentials::from_json(&found).map(Some);
         }
+        // If the credentials file was skipped, the sources after it could give another identity.
+        read_if_present(credentials_path())?;
         let in_file = self.files.in_credentials(name).and_then(Credentials::from_section);
         let found = match (in_file, profile.get("credential_process")) {
             (Some(found), _) => Some(found),
@@ -154,6 +188,10 @@ impl CredentialChain<'_> {
             }
         }
     }
+}
+
+fn is_temporary(error: &anyhow::Error) -> bool {
+    may_be_done(error) || error_code(error).is_some_and(|code| TEMPORARY_ERRORS.contains(&code))
 }
 
 /// Returns the profile whose credentials assume a role, or `None` for those of the variables.

@@ -5,12 +5,16 @@
 mod client;
 mod credential_chain;
 mod credentials;
+pub mod endpoints;
 pub mod profile;
 pub mod settings;
 mod shared_files;
+mod signing_region;
 pub mod sts;
 pub mod transport;
+mod warning;
 
 pub use client::{Client, OutcomeUnknown, now, signed_post};
 pub use credentials::Credentials;
 pub use transport::{ServiceError, error_code, json_string_field, may_be_done};
+pub use warning::show_warnings_with;

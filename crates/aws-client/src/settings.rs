@@ -1,7 +1,9 @@
-//! The profile, the Region, the endpoints and the CAs of this process. An option comes before a
-//! variable, and a variable before the profile. The files are read only if a setting needs them.
+//! The options, the variables and the profile of this process. An option comes before a variable,
+//! and a variable before the profile. The files are read only if a setting needs them.
+//!
+//! Releases up to 0.3.0 read only access keys from the files, and had no `--profile` for calls. So
+//! a script without that option may run beside a profile that is meant for other tools.
 
-use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, ensure};
@@ -9,67 +11,60 @@ use http::Uri;
 
 use crate::shared_files::{SharedFiles, variable};
 
-const DEFAULT_REGION: &str = "us-east-1";
-
 static OPTIONS: OnceLock<Options> = OnceLock::new();
 
 struct Options {
     profile: Option<String>,
     region: Option<String>,
+    is_login: bool,
 }
 
 /// Sets `--profile` and `--region` for all clients of this process, also for those that later renew
 /// their credentials. Only the first call counts.
 pub fn select(profile: Option<&str>, region: Option<&str>) {
     let given = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
-    OPTIONS.get_or_init(|| Options { profile: given(profile), region: given(region) });
+    OPTIONS.get_or_init(|| Options {
+        profile: given(profile),
+        region: given(region),
+        is_login: false,
+    });
+}
+
+/// Like [`select`], for the profile that `login` writes. That profile need not have any settings.
+pub fn select_for_login(profile: &str) {
+    OPTIONS.get_or_init(|| Options { profile: Some(profile.into()), region: None, is_login: true });
 }
 
 pub(crate) fn profile_option() -> Option<&'static str> {
     OPTIONS.get()?.profile.as_deref()
 }
 
+fn profile_variable() -> Option<String> {
+    variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"))
+}
+
 pub(crate) fn profile_name() -> String {
-    let named = profile_option().map(str::to_owned).or_else(|| variable("AWS_PROFILE"));
-    named.or_else(|| variable("AWS_DEFAULT_PROFILE")).unwrap_or_else(|| "default".into())
+    let named = profile_option().map(str::to_owned).or_else(profile_variable);
+    named.unwrap_or_else(|| "default".into())
 }
 
-pub(crate) fn region() -> Result<String> {
+/// Whether the user has named the profile to call Keystead with. `AWS_PROFILE` does not count
+/// beside credentials in variables, because it may then be set for other tools.
+pub(crate) fn is_profile_chosen() -> bool {
+    let credentials =
+        variable("AWS_ACCESS_KEY_ID").or_else(|| variable("AWS_WEB_IDENTITY_TOKEN_FILE"));
+    profile_option().is_some() || (profile_variable().is_some() && credentials.is_none())
+}
+
+/// Whether every setting of the profile must apply, so that one that does not work is an error.
+pub(crate) fn is_profile_binding() -> bool {
+    OPTIONS.get().is_some_and(|options| options.profile.is_some() && !options.is_login)
+}
+
+/// Returns the Region of the option or of a variable.
+pub(crate) fn given_region() -> Option<String> {
     let option = OPTIONS.get().and_then(|options| options.region.clone());
-    match option.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION")) {
-        Some(region) => Ok(region),
-        None => Ok(of_profile("region")?.unwrap_or_else(|| DEFAULT_REGION.into())),
-    }
-}
-
-/// Returns the endpoint that a variable or the profile gives to a service, such as `kms`.
-pub fn endpoint(service: &str) -> Result<Option<Uri>> {
-    let own = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
-    let url = match own.or_else(|| variable("AWS_ENDPOINT_URL")) {
-        None => SharedFiles::read()?.endpoint(&profile_name(), service),
-        url => url,
-    };
-    url.as_deref().map(parse_endpoint).transpose()
-}
-
-/// Returns the endpoint of STS if it has one of its own. Otherwise STS is where KMS is.
-pub fn separate_sts_endpoint() -> Result<Option<Uri>> {
-    if let Some(url) = variable("AWS_ENDPOINT_URL_STS") {
-        return parse_endpoint(&url).map(Some).context("read AWS_ENDPOINT_URL_STS");
-    }
-    if variable("AWS_ENDPOINT_URL").or_else(|| variable("AWS_ENDPOINT_URL_KMS")).is_some() {
-        return Ok(None);
-    }
-    let (files, name) = (SharedFiles::read()?, profile_name());
-    let (sts, kms) = (files.endpoint(&name, "sts"), files.endpoint(&name, "kms"));
-    sts.as_deref().filter(|_| sts != kms).map(parse_endpoint).transpose()
-}
-
-pub(crate) fn ca_bundle() -> Result<Option<PathBuf>> {
-    match std::env::var_os("AWS_CA_BUNDLE") {
-        Some(path) => Ok(Some(path.into())),
-        None => Ok(of_profile("ca_bundle")?.map(PathBuf::from)),
-    }
+    option.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"))
 }
 
 /// Drops the user and the password of a URL: no request needs them, and no message may show them.
@@ -87,7 +82,15 @@ pub fn parse_endpoint(url: &str) -> Result<Uri> {
     url.parse().with_context(|| format!("read endpoint {url:?}"))
 }
 
-fn of_profile(setting: &str) -> Result<Option<String>> {
-    let profile = SharedFiles::read()?.profile(&profile_name());
+pub(crate) fn shared_files() -> Result<SharedFiles> {
+    if is_profile_binding() { SharedFiles::read() } else { Ok(SharedFiles::read_available()) }
+}
+
+pub(crate) fn of_profile(setting: &str) -> Result<Option<String>> {
+    let profile = shared_files()?.profile(&profile_name());
     Ok(profile.and_then(|profile| profile.get(setting).map(str::to_owned)))
+}
+
+pub(crate) fn endpoint_of_profile(service: &str) -> Result<Option<String>> {
+    Ok(shared_files()?.endpoint(&profile_name(), service))
 }

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use zeroize::Zeroizing;
 
+use crate::warning::warn;
+
 /// The settings of a section. A nested one is named `outer.inner`.
 #[derive(Clone, Default)]
 pub(crate) struct Section(BTreeMap<String, Zeroizing<String>>);
@@ -28,12 +30,17 @@ pub(crate) struct SharedFiles {
 
 impl SharedFiles {
     pub(crate) fn read() -> Result<Self> {
-        let read = |path: Result<PathBuf>| match path {
-            Ok(path) if path.exists() => read_or_empty(&path),
-            // A service may have no home, or one that it cannot enter.
-            _ => Ok(Zeroizing::default()),
-        };
-        Ok(Self::parse(&read(config_path())?, &read(credentials_path())?))
+        Ok(Self::parse(&read_if_present(config_path())?, &read_if_present(credentials_path())?))
+    }
+
+    /// Like [`Self::read`], but skips a file that cannot be read, with a warning.
+    pub(crate) fn read_available() -> Self {
+        let [config, credentials] = [config_path(), credentials_path()].map(|path| {
+            read_if_present(path)
+                .inspect_err(|error| warn(&format!("a file of profiles is not used: {error:#}")))
+                .unwrap_or_default()
+        });
+        Self::parse(&config, &credentials)
     }
 
     fn parse(config: &str, credentials: &str) -> Self {
@@ -122,6 +129,14 @@ fn path_in(variable: &str, default: &str) -> Result<PathBuf> {
     let path = PathBuf::from(std::env::var_os(variable).unwrap_or_else(|| default.into()));
     let Ok(below_home) = path.strip_prefix("~") else { return Ok(path) };
     Ok(Path::new(&std::env::var_os("HOME").context("HOME is not set")?).join(below_home))
+}
+
+pub(crate) fn read_if_present(path: Result<PathBuf>) -> Result<Zeroizing<String>> {
+    match path {
+        Ok(path) if path.exists() => read_or_empty(&path),
+        // A service may have no home, or one that it cannot enter.
+        _ => Ok(Zeroizing::default()),
+    }
 }
 
 pub(crate) fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {

@@ -13,6 +13,7 @@ use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
 
 use crate::transport::{ServiceError, encode_form, send};
+use crate::warning::warn;
 
 pub const DEFAULT_SESSION_NAME: &str = "keystead";
 
@@ -42,7 +43,16 @@ impl RoleToAssume {
         let request = Request::post("/")
             .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
             .body(Full::new(Bytes::from(self.encode_form(token))))?;
-        parse_credentials(endpoint, &call_sts(endpoint, request).await?)
+        let response = call_sts(endpoint, request).await?;
+        let session = element_text(&String::from_utf8_lossy(response.body()), "Arn");
+        if let Some((asked, session)) = self.session_name.as_deref().zip(session)
+            && session.rsplit('/').next() != Some(asked)
+        {
+            warn(&format!(
+                "the token's claim role_session_name replaces the name {asked}: the session is {session}"
+            ));
+        }
+        parse_credentials(endpoint, &response)
     }
 
     fn encode_form(&self, token: &str) -> String {
@@ -60,10 +70,13 @@ impl RoleToAssume {
     }
 }
 
-/// Returns the only session name that STS accepts with this token, if it has one.
+/// Returns the session name that the token claims, if it is valid in a request. A node of 0.4.0
+/// accepts no other name.
 pub fn claimed_session_name(token: &str) -> Option<String> {
     let names = ["https://aws.amazon.com/role_session_name", "role_session_name"];
-    names.iter().find_map(|name| unverified_claim(token, name))
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
+    let claimed = names.iter().find_map(|name| unverified_claim(token, name));
+    claimed.filter(|name| (2..=64).contains(&name.len()) && name.chars().all(is_allowed))
 }
 
 pub fn unverified_claim(token: &str, name: &str) -> Option<String> {

@@ -16,7 +16,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
-use crate::settings::ca_bundle;
+use crate::settings;
+use crate::warning::warn;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response. No operation returns this much.
@@ -54,7 +55,7 @@ pub fn may_be_done(error: &anyhow::Error) -> bool {
 pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     let authority = endpoint.authority().context("the endpoint has no host")?;
     let (scheme, tls) = match is_https(endpoint) {
-        true => (Scheme::HTTPS, tls_config()?),
+        true => (Scheme::HTTPS, tls_config(endpoint)?),
         false => (Scheme::HTTP, trusted_cas::client_config(RootCertStore::empty())?),
     };
     let mut url = request.uri().clone().into_parts();
@@ -106,25 +107,43 @@ pub fn json_string_field<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-/// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
-pub fn tls_config() -> Result<ClientConfig> {
-    let bundle = ca_bundle()?.map(|path| read_ca_bundle(&path));
-    Ok(trusted_cas::client_config(bundle.transpose()?.unwrap_or_else(trusted_cas::from_system))?)
+/// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else those in the
+/// profile's `ca_bundle`, or else the system's. A `ca_bundle` that may be meant for other servers
+/// than `endpoint` adds to the system's CAs instead of replacing them.
+pub fn tls_config(endpoint: &Uri) -> Result<ClientConfig> {
+    if !is_ca_bundle_binding() && !is_endpoint_of_profile(endpoint)? {
+        return tls_config_with_system_cas();
+    }
+    Ok(trusted_cas::client_config(read_ca_bundle()?.unwrap_or_else(trusted_cas::from_system))?)
 }
 
-/// Returns a TLS configuration that trusts the system's CAs, and also those in `AWS_CA_BUNDLE`.
+/// Returns a TLS configuration that trusts the system's CAs, and also those of the CA bundle.
 pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
     let mut roots = trusted_cas::from_system();
-    if let Some(path) = ca_bundle()? {
-        roots.extend(read_ca_bundle(&path)?.roots);
+    match read_ca_bundle() {
+        Ok(bundle) => roots.extend(bundle.into_iter().flat_map(|bundle| bundle.roots)),
+        Err(error) if is_ca_bundle_binding() => return Err(error),
+        Err(error) => warn(&format!("only the system's CAs are trusted: {error:#}")),
     }
     Ok(trusted_cas::client_config(roots)?)
 }
 
-fn read_ca_bundle(path: &Path) -> Result<RootCertStore> {
-    let source =
-        if std::env::var_os("AWS_CA_BUNDLE").is_some() { "AWS_CA_BUNDLE" } else { "ca_bundle" };
-    read_cas(source, path)
+fn is_ca_bundle_binding() -> bool {
+    std::env::var_os("AWS_CA_BUNDLE").is_some() || settings::is_profile_binding()
+}
+
+fn is_endpoint_of_profile(endpoint: &Uri) -> Result<bool> {
+    let urls = [settings::endpoint_of_profile("kms")?, settings::endpoint_of_profile("sts")?];
+    let mut own = urls.iter().flatten().filter_map(|url| settings::parse_endpoint(url).ok());
+    Ok(own.any(|own| own.authority() == endpoint.authority()))
+}
+
+fn read_ca_bundle() -> Result<Option<RootCertStore>> {
+    if let Some(path) = std::env::var_os("AWS_CA_BUNDLE") {
+        return read_cas("AWS_CA_BUNDLE", Path::new(&path)).map(Some);
+    }
+    let path = settings::of_profile("ca_bundle")?;
+    path.map(|path| read_cas("ca_bundle", Path::new(&path))).transpose()
 }
 
 /// Reads a file of CAs. `source` is the setting that names it, for errors.

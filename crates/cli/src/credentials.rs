@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::Args;
 use http::Uri;
-use keystead_aws_client::settings;
 use keystead_aws_client::sts::RoleToAssume;
+use keystead_aws_client::{endpoints, settings};
 
 use crate::output;
 
@@ -20,7 +20,7 @@ pub struct RoleArguments {
     #[arg(long, alias = "endpoint-url", env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
     #[arg(value_parser = settings::parse_endpoint)]
     endpoint: Option<Uri>,
-    /// Role session name; default: that in the token, else its subject for `login`, else keystead.
+    /// Role session name, unless the token claims one; default: the token's subject for `login`, else keystead.
     #[arg(long, env = "AWS_ROLE_SESSION_NAME", value_name = "NAME")]
     session_name: Option<String>,
     /// Duration of the credentials in seconds.
@@ -29,13 +29,13 @@ pub struct RoleArguments {
 }
 
 impl RoleArguments {
-    /// `profile` can give the endpoint and the CAs. A token goes to no default endpoint.
-    pub fn into_role(self, profile: Option<&str>) -> Result<RoleToAssume> {
+    /// The selected profile can give the endpoint and the CAs. A token goes to no default endpoint.
+    pub async fn into_role(self) -> Result<RoleToAssume> {
         let Self { role_arn, endpoint, session_name, duration } = self;
-        settings::select(profile, None);
         let endpoint = match endpoint {
             Some(given) => given,
-            None => settings::endpoint("sts")?
+            None => endpoints::of_service("sts")
+                .await?
                 .context("give --endpoint, or endpoint_url in the profile")?,
         };
         Ok(RoleToAssume { role_arn, endpoint, session_name, duration_seconds: duration })
@@ -56,6 +56,7 @@ pub struct CredentialsArguments {
 }
 
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
-    let role = arguments.role.into_role(arguments.profile.as_deref())?;
+    settings::select(arguments.profile.as_deref(), None);
+    let role = arguments.role.into_role().await?;
     output::print_object(true, &role.assume_with_token_file(&arguments.token_file).await?)
 }

@@ -191,6 +191,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     }
     redact::register_secret_arguments();
     build_info::set_commit(commit);
+    keystead_aws_client::show_warnings_with(logging::show_warning);
     let arguments = parse_arguments(commit);
     let runtime = Builder::new_multi_thread().event_interval(EVENT_INTERVAL).enable_all().build();
     let runtime = match runtime.context("start the runtime") {

@@ -36,6 +36,14 @@ pub fn install(json: bool) {
     let _ = if json { builder.json().try_init() } else { builder.try_init() };
 }
 
+/// Shows a warning in the log if this process has one, and otherwise as a line of text.
+pub fn show_warning(text: &str) {
+    match WRITER_GUARD.lock().is_ok_and(|guard| guard.is_some()) {
+        true => tracing::warn!("{text}"),
+        false => crate::secret::warn([text]),
+    }
+}
+
 /// Writes the buffered log lines. They are lost if nothing reads standard error.
 pub fn flush() {
     let Some(guard) = WRITER_GUARD.lock().ok().and_then(|mut writer| writer.take()) else { return };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use http::Response;
 use keystead_access::{lasting_token, token_proof};
-use keystead_aws_client::{Client, json_string_field, settings, sts};
+use keystead_aws_client::{Client, endpoints, json_string_field, sts};
 
 use crate::arguments::ProfileArguments;
 use crate::output;
@@ -38,7 +38,7 @@ pub struct TokenArguments {
 pub async fn run(arguments: TokenArguments) -> Result<()> {
     arguments.profile.select();
     let endpoint = match arguments.endpoint_url {
-        None => settings::separate_sts_endpoint()?.map(|url| url.to_string()),
+        None => endpoints::of_separate_sts().await?.map(|url| url.to_string()),
         given => given,
     };
     let client = Client::from_environment(endpoint.as_deref()).await?;

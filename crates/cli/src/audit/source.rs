@@ -10,7 +10,7 @@ use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::AuditRequest;
 use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_audit_client::Transport;
-use keystead_aws_client::{Client, error_code, settings};
+use keystead_aws_client::{Client, endpoints, error_code, settings};
 use serde_json::Value;
 
 use super::files::Files;
@@ -61,7 +61,7 @@ impl SourceArguments {
                 Err(error)
                     if self.region.is_default_node()
                         && is_no_node(&error)
-                        && settings::endpoint("kms")?.is_some() =>
+                        && endpoints::of_service("kms").await?.is_some() =>
                 {
                     eprint_line(
                         "No node runs here, so this shows only the account of the AWS credentials.",

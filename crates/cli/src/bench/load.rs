@@ -56,9 +56,9 @@ impl Load {
         clients: &[Arc<Client>],
         interrupted: impl Future<Output = ()>,
     ) -> Result<Results> {
-        let tls = match clients.iter().any(|client| is_https(client.endpoint())) {
-            true => tls_config()?,
-            false => trusted_cas::client_config(RootCertStore::empty())?,
+        let tls = match clients.iter().find(|client| is_https(client.endpoint())) {
+            Some(client) => tls_config(client.endpoint())?,
+            None => trusted_cas::client_config(RootCertStore::empty())?,
         };
         let results = Mutex::new(Results {
             latencies: Histogram::new(SIGNIFICANT_DIGITS).map_err(|error| anyhow!("{error}"))?,

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use keystead_access::web_identity::session_name;
 use keystead_aws_client::profile::Profile;
+use keystead_aws_client::settings;
 use keystead_aws_client::sts::{claimed_session_name, unverified_claim};
 use zeroize::Zeroizing;
 
@@ -40,7 +41,8 @@ pub struct LoginArguments {
 pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
-    let mut role = arguments.role.into_role(Some(&arguments.profile))?;
+    settings::select_for_login(&arguments.profile);
+    let mut role = arguments.role.into_role().await?;
     let read_secret = |path: &PathBuf| {
         let secret = keystead_text_file::read(path).map(Zeroizing::new);
         let secret = secret.with_context(|| format!("read {}", path.display()));

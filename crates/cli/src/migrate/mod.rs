@@ -71,11 +71,12 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
     let of_host = of_host.and_then(|host| {
         host.split('.').find(|part| part.parse::<keystead_types::Region>().is_ok())
     });
+    let target = Target::read(client.clone()).await;
+    // Only the calls above make the client's Region certain.
     let region = from_region.as_deref().or(of_host).unwrap_or(client.region()).to_owned();
     let source = Source::new(Client::of_profile(from_profile, from.clone(), &region).await?)?;
-    let endpoint = client.endpoint().clone();
-    let target =
-        Target::read(client).await.with_context(|| format!("read the keys at {endpoint}"))?;
+    let endpoint = client.endpoint();
+    let target = target.with_context(|| format!("read the keys at {endpoint}"))?;
     let mut steps = plan::make(&source, &target, keys)
         .await
         .with_context(|| format!("read the keys at {from}"))?;

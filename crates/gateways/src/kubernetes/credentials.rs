@@ -53,7 +53,7 @@ async fn call_grpc<I: Message, O: Message>(
     operation: &str,
     input: I,
 ) -> Result<O> {
-    let mut config = tls_config()?;
+    let mut config = tls_config(node)?;
     let own = tls::load_certified_key(chain, key, &tls::provider())?;
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
     config.alpn_protocols = vec![b"h2".to_vec()];

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use keystead_aws_client::transport::tls_config;
-use keystead_aws_client::{Client, error_code};
+use keystead_aws_client::{Client, endpoints, error_code};
 use keystead_net::client::PooledClient;
 use keystead_xks::ErrorName;
 use serde_json::Value;
@@ -19,35 +19,64 @@ const REJECTED_CREDENTIAL_ERRORS: [&str; 3] =
 
 pub struct Kms {
     endpoint: Option<String>,
-    client: Mutex<Arc<Client>>,
-    pool: PooledClient,
+    connection: Mutex<Arc<Connection>>,
+}
+
+/// A client, and a pool that trusts the CAs for its endpoint.
+struct Connection {
+    client: Client,
+    pool: Arc<PooledClient>,
+}
+
+impl Connection {
+    fn new(client: Client) -> Result<Self> {
+        Ok(Self { pool: Arc::new(PooledClient::new(tls_config(client.endpoint())?, None)), client })
+    }
+
+    async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
+        self.client.call_pooled(&self.pool, operation, input).await
+    }
 }
 
 impl Kms {
     pub async fn new(endpoint: Option<String>) -> Result<Self> {
-        let client = Mutex::new(Arc::new(Client::from_environment(endpoint.as_deref()).await?));
-        Ok(Self { endpoint, client, pool: PooledClient::new(tls_config()?, None) })
+        let connection = Connection::new(Client::from_environment(endpoint.as_deref()).await?)?;
+        Ok(Self { endpoint, connection: Mutex::new(Arc::new(connection)) })
     }
 
-    /// Calls a read-only operation. If the credentials are rejected, reloads them and retries once.
+    /// Calls a read-only operation. If the client is outdated, reloads it and retries once.
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
-            let client = self.client.lock().await.clone();
-            let result = client.call_pooled(&self.pool, operation, &input).await;
-            let code = result.as_ref().err().and_then(error_code);
-            if !code.is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code)) {
+            let connection = self.connection.lock().await.clone();
+            let result = connection.call(operation, &input).await;
+            let is_outdated = match result.as_ref().map_err(error_code) {
+                Ok(_) => false,
+                Err(Some(code)) => REJECTED_CREDENTIAL_ERRORS.contains(&code),
+                Err(None) => self.has_other_endpoint(&connection.client).await,
+            };
+            if !is_outdated {
                 return result;
             }
-            self.reload_client(&client).await?.call_pooled(&self.pool, operation, &input).await
+            self.reload(&connection).await?.call(operation, &input).await
         };
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }
 
-    /// Reloads the credentials, unless another request has already replaced the failed ones.
-    async fn reload_client(&self, failed: &Arc<Client>) -> Result<Arc<Client>> {
-        let mut current = self.client.lock().await;
+    /// If the proxy starts before the cluster, the profile's endpoint passes its check only later.
+    async fn has_other_endpoint(&self, client: &Client) -> bool {
+        self.endpoint.is_none()
+            && matches!(endpoints::of_service("kms").await, Ok(Some(found)) if found != *client.endpoint())
+    }
+
+    /// Reloads the client, unless another request has already replaced the failed one.
+    async fn reload(&self, failed: &Arc<Connection>) -> Result<Arc<Connection>> {
+        let mut current = self.connection.lock().await;
         if Arc::ptr_eq(&current, failed) {
-            *current = Arc::new(Client::from_environment(self.endpoint.as_deref()).await?);
+            let client = Client::from_environment(self.endpoint.as_deref()).await?;
+            *current = Arc::new(match client.endpoint() == failed.client.endpoint() {
+                true => Connection { client, pool: failed.pool.clone() },
+                false => Connection::new(client)?,
+            });
         }
         Ok(current.clone())
     }

@@ -91,7 +91,7 @@ async fn connect(client: &Client, mount: &str) -> Result<Api> {
         Some(session) => token_proof::bearer_token(session, &own.secret_access_key),
         None => lasting_token::of_access_key(&own.access_key_id, &own.secret_access_key),
     };
-    let api = Api::new(endpoint, tls_config()?, &token, mount)?;
+    let api = Api::new(endpoint, tls_config(endpoint)?, &token, mount)?;
     let listed = api.read("keys?list=true&limit=1").await;
     listed.map_err(|error| match refusal_status(&error) {
         Some(404) => error.context(format!(
