@@ -268,3 +268,63 @@ def test_the_session_is_named_after_the_person(world, tmp_path, monkeypatch, cla
     session = boto3.session.Session(profile_name="keystead", region_name=REGION)
     who = session.client("sts", endpoint_url=world.server.endpoint).get_caller_identity()["Arn"]
     assert who.endswith(f"/people/{name}")
+
+
+def test_a_name_that_the_claim_replaces_gives_a_warning(world, tmp_path):
+    world.answers(world.signed_in(role_session_name="ada"))
+    done = world.login(tmp_path, "--session-name", "keystead")
+    assert done.returncode == 0, done.stderr
+    assert f"the session is arn:aws:sts::{ACCOUNT}:assumed-role/people/ada\n" in done.stderr
+
+
+def policy(*statements):
+    allowing = [{"Effect": "Allow"} | statement for statement in statements]
+    return json.dumps({"Version": "2012-10-17", "Statement": allowing})
+
+
+def old_session_names(server, *policies):
+    rows = json.loads(server.run("report", "--json").stdout)["OldSessionNames"]
+    found = {(row["Policy"], row["Element"], row["Value"]) for row in rows}
+    return {row for row in found if row[0] in policies}
+
+
+def test_a_key_for_the_old_session_name_is_reported_and_an_option_keeps_it(world, tmp_path):
+    kms, sessions = world.server.client(), f"arn:aws:sts::{ACCOUNT}:assumed-role/people"
+    old, other = f"{sessions}/keystead", f"{sessions}/keystead-2"
+    document = policy(
+        {"Principal": {"AWS": ACCOUNT}, "NotAction": "kms:DescribeKey", "Resource": "*"},
+        {"Principal": {"AWS": [old, other]}, "Action": "kms:DescribeKey", "Resource": "*"},
+    )
+    key = kms.create_key(Policy=document)["KeyMetadata"]["Arn"]
+    grant = kms.create_grant(KeyId=key, GranteePrincipal=old, Operations=["Decrypt"])["GrantId"]
+    expected = {(key, "Principal", old), (key, f"Grant {grant}", old)}
+    assert old_session_names(world.server, key) == expected
+    assert key in world.server.run("report").stdout.partition("--session-name keystead")[2]
+
+    describe = [binary(), "key", "describe", key, "--profile=keystead"]
+    variables = world.environment(tmp_path) | {"AWS_ENDPOINT_URL": world.server.endpoint}
+    for options, status in ([], 3), (["--session-name", "keystead"], 0):
+        world.answers(world.signed_in())
+        assert world.login(tmp_path, *options).returncode == 0
+        assert subprocess.run(describe, env=variables, capture_output=True).returncode == status
+
+
+def test_conditions_on_the_old_session_name_are_reported(world):
+    iam = world.server.client("iam")
+    names = {"StringLike": {"sts:RoleSessionName": ["keyst*", "*", "ada"]}}
+    trust = policy({"Principal": {"AWS": ACCOUNT}, "Action": "sts:AssumeRole", "Condition": names})
+    role = iam.create_role(RoleName="keystead", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    tests = {
+        "aws:userid": ["*:keystead", "*:ada"],
+        "kms:GranteePrincipal": role,
+        "aws:PrincipalTag/team": "keystead",
+    }
+    rights = policy({"Action": "kms:*", "Resource": "*", "Condition": {"StringLike": tests}})
+    managed = iam.create_policy(PolicyName="old", PolicyDocument=rights)["Policy"]["Arn"]
+    iam.put_role_policy(RoleName="keystead", PolicyName="own", PolicyDocument=rights)
+    inline = f"{ACCOUNT}:role/keystead/own"
+    assert old_session_names(world.server, role, managed, inline) == {
+        (role, "sts:rolesessionname", "keyst*"),
+        (managed, "aws:userid", "*:keystead"),
+        (inline, "aws:userid", "*:keystead"),
+    }

@@ -61,6 +61,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     let corrected: Vec<Value> = response.corrected.iter().map(reinterpreted_row).collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
     let claims: Vec<Value> = response.tested_claims.iter().map(tested_claim_row).collect();
+    let sessions: Vec<Value> = response.old_session_names.iter().map(old_session_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
         .iter()
@@ -81,6 +82,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "RootAccessKeys": root,
             "CorrectedStatements": corrected,
             "TestedClaims": claims,
+            "OldSessionNames": sessions,
             "PublishedKeys": published,
             "UnsafeSettings": settings,
             "MissingForProduction": missing,
@@ -105,6 +107,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
     for (title, columns, rows) in [
         (CLAIMS_HEADING, &["RoleArn", "ConditionKey"][..], &claims),
+        (SESSIONS_HEADING, &["Policy", "Element", "Value"][..], &sessions),
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
     ] {
@@ -125,6 +128,13 @@ const CLAIMS_HEADING: &str = "Claims that 0.3.0 ignored if they were lists, bool
 
 fn tested_claim_row(claim: &proto::TestedClaim) -> Value {
     json!({ "RoleArn": claim.role, "ConditionKey": claim.condition_key })
+}
+
+const SESSIONS_HEADING: &str =
+    "Policies and grants that apply to `keystead login` only with `--session-name keystead`";
+
+fn old_session_row(found: &proto::OldSessionName) -> Value {
+    json!({ "Policy": found.policy, "Element": found.element, "Value": found.value })
 }
 
 fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {

@@ -4,6 +4,7 @@
 mod changed_semantics;
 mod erasure;
 mod fips_report;
+mod old_session_names;
 mod other_ways;
 mod report;
 mod simulated_request;

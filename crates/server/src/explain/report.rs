@@ -29,6 +29,7 @@ impl Explainer<'_> {
             report.open_keys.extend(keys.flat_map(|key| self.public_statements(&analysis, key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
             report.tested_claims.extend(self.tested_claims(account.id));
+            report.old_session_names.extend(self.old_session_names(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
             old.extend(found.iter().filter(|key| key.age_ms > older_than_ms).cloned());
