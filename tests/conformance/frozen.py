@@ -80,6 +80,11 @@ class Found:
             assert has(self.client(service="iam").get_role(RoleName=role["RoleName"])["Role"], role)
 
 
+def outlives_a_restore(question):
+    """A restore ends all sessions, and loses the last uses that no node had reported yet."""
+    return "session" not in question["caller"] and question["operation"] != "get_key_last_usage"
+
+
 def corrected(question):
     """The release's answer. Up to 0.3.0, GetKeyLastUsage had the ARN where AWS has the key id."""
     answer = question["answer"]

@@ -8,11 +8,7 @@ import tarfile
 
 import pytest
 from expect import refused
-from frozen import ARCHIVES, Found
-
-# Of what nobody answers once the cluster went on from a backup: sessions have ended, and uses that
-# nobody had told yet are not in it.
-ENDED, UNTOLD = "session", "get_key_last_usage"
+from frozen import ARCHIVES, Found, outlives_a_restore
 
 pytestmark = pytest.mark.parametrize("path", ARCHIVES, ids=lambda path: path.name)
 
@@ -90,7 +86,7 @@ def test_a_backup_is_restored(then):
     restored = server.run("backup", "restore", backup, "--yes")
     assert restored.returncode == 0, restored.stderr
     then.start()
-    then.check(lambda asked: ENDED not in asked["caller"] and asked["operation"] != UNTOLD)
+    then.check(outlives_a_restore)
     with refused("UnrecognizedClientException"):
         then.client("role session").list_keys()
     then.stop()

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs SoftHSM, tests/conformance in PYTHONPATH, and the packages of its requirements.txt.
+Needs SoftHSM, `bao`, the packages of tests/conformance/requirements.txt, and that folder and
+tests/transit in PYTHONPATH.
 """
 
 import contextlib
@@ -17,10 +18,12 @@ import time
 
 import additions
 import additions_0_3
+import additions_0_4
 import answers
+import identities
 from additions import MESSAGE
 from additions_0_3 import AUDITOR, FILES
-from answers import exports, policy
+from additions_0_4 import ARCHIVE
 from backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.hazmat.primitives import hashes
@@ -38,7 +41,7 @@ PEER, PEER_PORT = "eu-west-1", 29480
 SERVICE = "s3.amazonaws.com"
 BACKUP = "backup.keystead"
 PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP, TOKENS)
-PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES)
+PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES, ARCHIVE)
 CONFIGURATION = """\
 region = "{region}"
 name = "node"
@@ -80,12 +83,13 @@ class World:
     """A node with some of everything, and the questions whose answers are kept."""
 
     def __init__(self, program, folder):
-        self.program, self.folder = program, folder
+        self.program, self.folder, self.account = program, folder, ACCOUNT
         self.callers, self.questions = {}, []
         self.backends = Backends(folder, REGION)
         self.backends.create_token()
         os.environ |= self.backends.environment
         tables = self.backends.settings | additions_0_3.issuer_settings(folder)
+        tables |= additions_0_4.settings(folder, ACCOUNT)
         self.callers["root"], self.node = start(program, folder, REGION, PORT, tables)
         self.kms, self.iam = self.client("kms"), self.client("iam")
         await_service(self.kms)
@@ -126,16 +130,20 @@ def main(program, name):
     with tempfile.TemporaryDirectory() as folder:
         world = World(program, pathlib.Path(folder))
         try:
+            # These come first, so that the new root key wraps their keys again.
+            transit = additions_0_4.use_transit(world)
+            usage = additions_0_4.count_uses(world)
+            before_root_rotation = additions_0_4.mark_time(world)
             shares = change_roots(world)
             passphrase = additions_0_3.add_pbkdf2_seal(world)
             use_kinds(world)
             shared = share(world)
             keys = use_states(world)
             awaited = await_material(world)
-            give_rights(world, keys)
-            give_role(world, keys)
-            take_on(world, keys)
-            give_provider(world)
+            identities.give_rights(world, keys)
+            identities.give_role(world, keys)
+            identities.take_on(world, keys)
+            identities.give_provider(world)
             add_service(world)
             added = additions.add_all(world)
             additions_0_3.keep_claims(world)
@@ -152,6 +160,9 @@ def main(program, name):
                 "shares": shares,
                 "passphrase": passphrase,
                 "files": files,
+                "transit": transit,
+                "usage": usage,
+                "before_root_rotation": before_root_rotation,
                 "answers": list(world.answered()),
                 "proofs": additions_0_3.audit(world),
                 "written": time.time(),
@@ -168,10 +179,12 @@ def start(program, folder, region, port, tables=None):
     """A new node; gives the access key of its account, and the process."""
     ports = {"port": port, "operations": port + 2, "regions": port + 4}
     text = CONFIGURATION.format(region=region, **ports)
-    for name, [table] in (tables or {}).items():
-        text += f"[[{name}]]\n" + "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
-    # The file is packed, and must name no path of this machine.
-    (folder / "keystead.toml").write_text(text.replace(f"{folder}/", ""))
+    for name, section in (tables or {}).items():
+        is_list = isinstance(section, list)
+        [table] = section if is_list else [section]
+        text += f"[[{name}]]\n" if is_list else f"[{name}]\n"
+        text += "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
+    (folder / "keystead.toml").write_text(text)
     printed = run(program, folder, "cluster", "init", "--account", ACCOUNT)
     access_key = exported(printed)
     return access_key, serve(program, folder)
@@ -348,101 +361,6 @@ def replicated(kms, peer, region):
     return key
 
 
-def give_rights(world, keys):
-    """Makes a user with rights of every kind."""
-    kms, iam = world.kms, world.iam
-    user = iam.create_user(UserName="clerk", Path="/office/")["User"]["Arn"]
-    iam.create_group(GroupName="clerks")
-    iam.add_user_to_group(GroupName="clerks", UserName="clerk")
-    encrypt = policy("Allow", ["kms:Encrypt"], "*")
-    managed = iam.create_policy(PolicyName="encrypts", PolicyDocument=encrypt)["Policy"]["Arn"]
-    iam.attach_group_policy(GroupName="clerks", PolicyArn=managed)
-    looks = policy("Allow", ["kms:DescribeKey", "kms:ListGrants"], "*")
-    iam.put_user_policy(UserName="clerk", PolicyName="looks", PolicyDocument=looks)
-    bound = policy("Allow", ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"], "*")
-    boundary = iam.create_policy(PolicyName="bound", PolicyDocument=bound)["Policy"]["Arn"]
-    iam.put_user_permissions_boundary(UserName="clerk", PermissionsBoundary=boundary)
-    arn = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/{keys['untagged']}"
-    denied = policy("Deny", ["kms:Encrypt"], arn)
-    iam.put_group_policy(GroupName="clerks", PolicyName="not", PolicyDocument=denied)
-    kms.create_grant(
-        KeyId=keys["enabled"],
-        GranteePrincipal=user,
-        Operations=["Decrypt"],
-        Constraints={"EncryptionContextSubset": {"name": "enabled"}},
-    )
-    world.callers["clerk"] = exports(iam.create_access_key(UserName="clerk")["AccessKey"])
-    ask_for_rights(world, "clerk", keys)
-
-
-def ask_for_rights(world, caller, keys):
-    """Some that the caller has, and some that it has not."""
-    for name in ("enabled", "untagged", "rotated"):
-        context = {"name": name}
-        made = world.kms.encrypt(KeyId=keys[name], Plaintext=MESSAGE, EncryptionContext=context)
-        blob = {"CiphertextBlob": made["CiphertextBlob"], "EncryptionContext": context}
-        world.ask("decrypt", caller, **blob)
-        # What it would give is another one each time.
-        world.ask("encrypt", caller, KeyId=keys[name], Plaintext=MESSAGE, DryRun=True)
-        world.ask("describe_key", caller, KeyId=keys[name])
-        world.ask("list_grants", caller, KeyId=keys[name])
-
-
-def give_role(world, keys):
-    """Makes a role with all that a role has, and the user who alone may take it on."""
-    iam = world.iam
-    user = iam.create_user(UserName="porter", Path="/gate/")["User"]["Arn"]
-    condition = {"StringEquals": {"sts:ExternalId": "gate-7"}}
-    trust = policy("Allow", "sts:AssumeRole", Principal={"AWS": user}, Condition=condition)
-    bound = policy("Allow", ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"], "*")
-    moves = iam.create_policy(PolicyName="moves", PolicyDocument=bound)["Policy"]["Arn"]
-    iam.create_role(
-        RoleName="mover",
-        AssumeRolePolicyDocument=trust,
-        Path="/works/",
-        Description="moves things",
-        MaxSessionDuration=7200,
-        PermissionsBoundary=moves,
-        Tags=[{"Key": "team", "Value": "blue"}],
-    )
-    blue = {"StringEquals": {"aws:PrincipalTag/team": "blue"}}
-    encrypt = policy("Allow", "kms:Encrypt", "*", Condition=blue)
-    iam.put_role_policy(RoleName="mover", PolicyName="blue", PolicyDocument=encrypt)
-    opens = policy("Allow", ["kms:Decrypt", "kms:ListGrants"], "*")
-    managed = iam.create_policy(PolicyName="opens", PolicyDocument=opens)["Policy"]["Arn"]
-    iam.attach_role_policy(RoleName="mover", PolicyArn=managed)
-    world.callers["porter"] = exports(iam.create_access_key(UserName="porter")["AccessKey"])
-    ask_for_rights(world, "porter", keys)
-
-
-def take_on(world, keys):
-    """Sessions of the user and of the role: one that is revoked, and some made after that."""
-    sts = world.client("sts", "porter")
-
-    def of_user():
-        return exports(sts.get_session_token(DurationSeconds=129_600)["Credentials"])
-
-    world.callers["revoked session"] = of_user()
-    world.run("account", "revoke-sessions", "--account", ACCOUNT, "--user", "porter")
-    role = world.iam.get_role(RoleName="mover")["Role"]["Arn"]
-    asked = {"RoleArn": role, "RoleSessionName": "shift-1", "ExternalId": "gate-7"}
-    of_role = sts.assume_role(**asked, DurationSeconds=7200)["Credentials"]
-    world.callers |= {"user session": of_user(), "role session": exports(of_role)}
-    for caller in ("revoked session", "user session", "role session"):
-        world.ask("get_caller_identity", caller, "sts")
-        ask_for_rights(world, caller, keys)
-
-
-def give_provider(world):
-    """Registers an issuer of tokens."""
-    world.iam.create_open_id_connect_provider(
-        Url="https://idp.example.com/tenant",
-        ClientIDList=["sts.amazonaws.com", "app"],
-        ThumbprintList=["a" * 40],
-        Tags=[{"Key": "team", "Value": "gate"}],
-    )
-
-
 def add_service(world):
     """Registers a service, which makes a key of its own, and the key that AWS manages for it."""
     world.callers["service"] = exported(world.run("service", "add", SERVICE))
@@ -456,7 +374,8 @@ def add_service(world):
 
 def ask_of_all(world):
     """Asks what there is to know of every key and of everybody."""
-    world.ask("list_aliases")
+    # All fit on one page: the marker of a next page would differ from call to call.
+    world.ask("list_aliases", Limit=100)
     for key in world.kms.list_keys(Limit=1000)["Keys"]:
         key = {"KeyId": key["KeyId"]}
         for operation in ("describe_key", "get_key_policy", "list_resource_tags", "list_grants"):
@@ -502,6 +421,9 @@ def pack(folder, archive):
         member.uname = member.gname = ""
         return member
 
+    # It must name no path of this machine.
+    configuration = folder / "keystead.toml"
+    configuration.write_text(configuration.read_text().replace(f"{folder}/", ""))
     with tarfile.open(archive, "w:gz") as packed:
         for name in PACKED:
             packed.add(folder / name, name, filter=clean)
