@@ -44,7 +44,7 @@ impl OutboundProxy {
     /// Returns the proxy's address and credentials, unless `target` is reached directly.
     fn route_to(&self, target: &Uri) -> Option<Intercept> {
         let rules = Matcher::builder().https(self.url.to_string()).no(self.exceptions.as_str());
-        rules.build().intercept(target)
+        rules.build_lossy().intercept(target)
     }
 }
 

@@ -1,4 +1,5 @@
-//! A guard against a race in openraft 0.10.0-alpha.37 (its issue 2245, fixed in 0.10.2).
+//! Guards a follower against a race in leaders that run a release before 0.5.0. They use openraft
+//! 0.10.0-alpha.37, which has its issue 2245.
 //!
 //! A replication stream checks that its node is still the leader, and then reads the commit index.
 //! If the node loses and regains leadership in between, it sends old entries with a new commit
@@ -6,7 +7,7 @@
 //!
 //! The commit index is a log id, so it names the leader that wrote the entry. If that leader is
 //! later than the request's vote, the race has happened. Otherwise the entry is in the sender's
-//! log and is harmless. Both sides check, as the other may run a release without this guard.
+//! log and is harmless.
 
 use crate::types::AppendRequest;
 

@@ -13,8 +13,8 @@ use keystead_state::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
 use openraft::errors::RaftError;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 
 use crate::commit_index_guard;
@@ -25,7 +25,7 @@ use crate::requests::{
     MembershipStatus, NextRootKey, NotLeader, ProposeError, Unavailable,
 };
 use crate::traits::{AppendRequests, LeadershipConfirmation, NoAnswer, PeerSnapshot};
-use crate::types::{Proposal, TypeConfig, Vote};
+use crate::types::{AppendResponse, Proposal, TypeConfig, Vote};
 
 /// The server side of a node. Each [`Peer`](crate::traits::Peer) request is handled by the method
 /// with the same name.
@@ -69,6 +69,10 @@ impl Inbox {
         *verdict.get_or_init(|| runs_as_other_process(member.address.clone())).await
     }
 
+    pub(crate) fn own_vote(&self) -> Option<Vote> {
+        self.0.log.vote()
+    }
+
     pub(crate) fn snapshots(&self) -> &Arc<SnapshotStore> {
         &self.0.snapshots
     }
@@ -77,7 +81,7 @@ impl Inbox {
     pub async fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> Answer<AppendEntriesResponse<TypeConfig>> {
+    ) -> Answer<AppendResponse> {
         self.0.check_against_new_leader(&request).await;
         self.0.admit_entries(&request)?;
         self.0.was_reached.store(true, Ordering::Relaxed);
@@ -92,7 +96,7 @@ impl Inbox {
     pub fn append_stream(
         &self,
         requests: AppendRequests,
-    ) -> BoxStream<'static, Answer<StreamAppendResult<TypeConfig>>> {
+    ) -> BoxStream<'static, Answer<AppendResponse>> {
         if let Err(error) = self.0.rollback_guard.ensure_verified() {
             return stream::iter([Err(error)]).boxed();
         }

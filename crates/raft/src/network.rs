@@ -4,25 +4,24 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::metrics::RaftServerMetrics;
-use openraft::network::{Backoff, RPCOption, stream_append_sequential};
+use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
-use crate::commit_index_guard;
 use crate::divergence::Divergence;
 use crate::member::Member;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
-use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
+use crate::types::{AppendResponse, ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
 /// The membership, as Raft publishes it once it has started.
 pub(crate) type WatchedMembership =
@@ -94,8 +93,7 @@ impl Client {
     }
 }
 
-type StreamAppendOutput<'s> =
-    Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>;
+type StreamAppendOutput<'s> = Result<BoxStream<'s, Result<AppendResponse, RpcError>>, RpcError>;
 
 /// Keep the `pre_vote` override: openraft's default grants the vote without asking the peer.
 impl RaftNetworkV2<TypeConfig> for Client {
@@ -105,10 +103,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.peer()
-            .append(commit_index_guard::strip_later_leader_commit(request), option.hard_ttl())
-            .await
+    ) -> Result<AppendResponse, RpcError> {
+        let mut responses = self.stream_append(stream::iter([request]), option).await?;
+        responses.next().await.ok_or_else(|| NoAnswer("the stream has ended".to_owned()))?
     }
 
     fn stream_append<'s, S>(
@@ -120,12 +117,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
-            if let Some(pipeline) = self.peer().pipeline() {
-                let requests = input.map(commit_index_guard::strip_later_leader_commit).boxed();
-                let answers = pipeline.append_stream(requests, option.hard_ttl()).await?;
-                return Ok(answers as BoxStream<'s, _>);
-            }
-            stream_append_sequential(self, input, option).await
+            let responses = self.peer().append_stream(input.boxed(), option.hard_ttl()).await?;
+            Ok(responses as BoxStream<'s, _>)
         })
     }
 

@@ -313,7 +313,7 @@ async fn commit_index_from_a_later_term_is_ignored() {
         leader_commit,
     };
     let later = Some(LogId::new(LeaderId::new(3, 1), 9));
-    assert!(inbox.append(append(0..3, later)).await.unwrap().is_success());
+    assert!(inbox.append(append(0..3, later)).await.unwrap().is_ok());
     let answers = inbox.append_stream(stream::iter([append(3..5, later)]).boxed());
     assert!(answers.all(|answer| async move { answer.unwrap().is_ok() }).await);
     let committed = || node.core.raft.with_raft_state(|state| state.local_committed().copied());

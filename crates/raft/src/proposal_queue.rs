@@ -9,6 +9,7 @@ use keystead_state::Outcome;
 use keystead_types::NodeId;
 use openraft::Raft;
 use openraft::errors::ClientWriteError;
+use openraft::raft::WriteOption;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -78,7 +79,10 @@ async fn write_batch(raft: &Raft<TypeConfig, Machine>, batch: Vec<Queued>) -> us
         awaited.map(|one| (one.proposal, one.reply)).unzip();
     let Some(latest) = latest.filter(|_| !proposals.is_empty()) else { return count };
     let writing = async {
-        let Ok(mut results) = raft.client_write_many(proposals).await else { return };
+        let Ok(mut results) = raft.client_write_many(proposals, WriteOption::default()).await
+        else {
+            return;
+        };
         for reply in replies {
             let Some(Ok(result)) = results.next().await else { return };
             let written = result.map_err(to_propose_error).and_then(|applied| {

@@ -55,10 +55,8 @@ pub type ReplicationClosed = openraft::errors::ReplicationClosed;
 /// Log entries for a follower. An empty request is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 
-pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
-
-/// A follower's response to one append request of a pipeline.
-pub type StreamAppendResponse = openraft::raft::StreamAppendResult<TypeConfig>;
+/// The last entry of a request that a follower has on its disk, or why it rejected the request.
+pub type AppendResponse = openraft::raft::AppendResult<TypeConfig>;
 
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 

@@ -10,10 +10,9 @@ use std::time::Duration;
 use futures::{StreamExt, future, stream};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::traits::{
-    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
-    ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,
-    NoAnswer, Peer, PeerSnapshot, Pipeline, Proposal, RpcError, SnapshotResponse, StreamingError,
-    Transport, Vote, VoteRequest, VoteResponse,
+    AppendRequests, AppendResponses, CancelSignal, ConnectionPurpose, LeaderTransferRequest,
+    LeaderTransferResponse, LeadershipConfirmation, NoAnswer, Peer, PeerSnapshot, Proposal,
+    RpcError, SnapshotResponse, StreamingError, Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
     AckReport, HistoryReport, Inbox, IncomingSnapshot, MemberInfo, MembershipChange,
@@ -175,16 +174,52 @@ struct SimPeer {
 
 #[async_trait::async_trait]
 impl Peer for SimPeer {
-    async fn append(
+    async fn append_stream(
         &self,
-        request: AppendRequest,
+        requests: AppendRequests,
         limit: Duration,
-    ) -> Result<AppendResponse, RpcError> {
-        Ok(self.route.call(limit, |inbox| async move { inbox.append(request).await }).await?)
-    }
-
-    fn pipeline(&self) -> Option<&dyn Pipeline> {
-        Some(self)
+    ) -> Result<AppendResponses, RpcError> {
+        let (route, began) = (self.route.resolved(), Instant::now());
+        let (inbox, boot_id) = match route.deliver_request().await {
+            Ok(there) => there,
+            Err(DeliveryError::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
+            Err(DeliveryError::Dropped) => {
+                sleep_until(began + limit.min(KEEP_ALIVE_TIMEOUT)).await;
+                return Err(NoAnswer("no connection".into()).into());
+            }
+        };
+        let broken = Arc::new(AtomicBool::new(false));
+        let (outward, breaks) = (route.clone(), Arc::clone(&broken));
+        let carried = requests.then(move |request| {
+            let (route, broken) = (outward.clone(), Arc::clone(&breaks));
+            async move {
+                let arrived = route.deliver_stream_message(boot_id, true).await;
+                broken.fetch_or(!arrived, Ordering::Relaxed);
+                arrived.then_some(request)
+            }
+        });
+        let carried = carried.take_while(|request| future::ready(request.is_some()));
+        let carried = carried.filter_map(future::ready);
+        let answers = inbox.append_stream(carried.boxed());
+        let answers = stream::unfold(Some(answers), move |answers| {
+            let (route, broken) = (route.clone(), Arc::clone(&broken));
+            async move {
+                let mut answers = answers?;
+                let error = match answers.next().await {
+                    Some(Ok(answer)) if route.deliver_stream_message(boot_id, false).await => {
+                        return Some((Ok(answer), Some(answers)));
+                    }
+                    Some(Err(error)) => error,
+                    None if !broken.load(Ordering::Relaxed) => return None,
+                    Some(Ok(_)) | None => {
+                        sleep(KEEP_ALIVE_TIMEOUT).await;
+                        NoAnswer("the connection is lost".into())
+                    }
+                };
+                Some((Err(error.into()), None))
+            }
+        });
+        Ok(answers.boxed())
     }
 
     async fn vote(
@@ -337,56 +372,5 @@ impl Peer for SimPeer {
             Ok(inbox.change_membership(change, is_member).await)
         };
         self.route.call(limit, call).await
-    }
-}
-
-#[async_trait::async_trait]
-impl Pipeline for SimPeer {
-    async fn append_stream(
-        &self,
-        requests: AppendRequests,
-        limit: Duration,
-    ) -> Result<AppendResponses, RpcError> {
-        let (route, began) = (self.route.resolved(), Instant::now());
-        let (inbox, boot_id) = match route.deliver_request().await {
-            Ok(there) => there,
-            Err(DeliveryError::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
-            Err(DeliveryError::Dropped) => {
-                sleep_until(began + limit.min(KEEP_ALIVE_TIMEOUT)).await;
-                return Err(NoAnswer("no connection".into()).into());
-            }
-        };
-        let broken = Arc::new(AtomicBool::new(false));
-        let (outward, breaks) = (route.clone(), Arc::clone(&broken));
-        let carried = requests.then(move |request| {
-            let (route, broken) = (outward.clone(), Arc::clone(&breaks));
-            async move {
-                let arrived = route.deliver_stream_message(boot_id, true).await;
-                broken.fetch_or(!arrived, Ordering::Relaxed);
-                arrived.then_some(request)
-            }
-        });
-        let carried = carried.take_while(|request| future::ready(request.is_some()));
-        let carried = carried.filter_map(future::ready);
-        let answers = inbox.append_stream(carried.boxed());
-        let answers = stream::unfold(Some(answers), move |answers| {
-            let (route, broken) = (route.clone(), Arc::clone(&broken));
-            async move {
-                let mut answers = answers?;
-                let error = match answers.next().await {
-                    Some(Ok(answer)) if route.deliver_stream_message(boot_id, false).await => {
-                        return Some((Ok(answer), Some(answers)));
-                    }
-                    Some(Err(error)) => error,
-                    None if !broken.load(Ordering::Relaxed) => return None,
-                    Some(Ok(_)) | None => {
-                        sleep(KEEP_ALIVE_TIMEOUT).await;
-                        NoAnswer("the connection is lost".into())
-                    }
-                };
-                Some((Err(error.into()), None))
-            }
-        });
-        Ok(answers.boxed())
     }
 }

@@ -17,8 +17,7 @@ use keystead_state::{Outcome, StateDigest};
 use keystead_types::{Incarnation, NodeId, UnixMillis};
 use openraft::errors::{NetworkError, Unreachable};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::timeout;
 use tonic::metadata::MetadataValue;
@@ -41,7 +40,7 @@ use crate::requests::{
 use crate::snapshot_data::IncomingSnapshot;
 use crate::traits::{
     AppendRequests, AppendResponses, CancelSignal, ConnectionPurpose, LeadershipConfirmation,
-    NoAnswer, Peer, PeerSnapshot, Pipeline, Transport,
+    NoAnswer, Peer, PeerSnapshot, Transport,
 };
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
@@ -209,19 +208,15 @@ impl From<NoAnswer> for StreamingError {
 
 #[async_trait::async_trait]
 impl Peer for GrpcPeer {
-    async fn append(
+    async fn append_stream(
         &self,
-        request: AppendEntriesRequest<TypeConfig>,
+        requests: AppendRequests,
         limit: Duration,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        let message = convert::encode_append_request(&request);
-        let answer = call!(self, heartbeat, message, limit)?;
-        let answer = convert::decode_append_response(answer);
-        Ok(answer.map_err(NoAnswer::from)?)
-    }
-
-    fn pipeline(&self) -> Option<&dyn Pipeline> {
-        Some(self)
+    ) -> Result<AppendResponses, RpcError> {
+        let (mut client, request) =
+            (self.client()?, self.addressed_request(EncodedAppends(requests)));
+        let call = client.append(request);
+        Ok(decode_append_responses(await_response(limit.max(APPEND_TIMEOUT), call).await?))
     }
 
     async fn vote(
@@ -430,20 +425,6 @@ impl Peer for GrpcPeer {
     }
 }
 
-#[async_trait::async_trait]
-impl Pipeline for GrpcPeer {
-    async fn append_stream(
-        &self,
-        requests: AppendRequests,
-        limit: Duration,
-    ) -> Result<AppendResponses, RpcError> {
-        let (mut client, request) =
-            (self.client()?, self.addressed_request(EncodedAppends(requests)));
-        let call = client.append(request);
-        Ok(decode_append_responses(await_response(limit.max(APPEND_TIMEOUT), call).await?))
-    }
-}
-
 /// A stream that converts append requests to their wire form. `StreamExt::map` would not do: the
 /// compiler cannot prove that the mapped stream is `Send`.
 struct EncodedAppends(AppendRequests);
@@ -461,7 +442,7 @@ fn decode_append_responses(answers: Streaming<proto::AppendResponse>) -> AppendR
     let answers = stream::unfold(Some(answers), |answers| async {
         let mut answers = answers?;
         let answer = match answers.next().await? {
-            Ok(answer) => convert::decode_pipeline_response(answer).map_err(NoAnswer::from),
+            Ok(answer) => convert::decode_append_response(answer).map_err(NoAnswer::from),
             Err(status) => Err(NoAnswer(format!("{}: {}", status.code(), status.message()))),
         };
         // End the stream at the first failure, because the later results are unknown.

@@ -7,8 +7,7 @@ use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::Outcome;
 use keystead_types::NodeId;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use prost::Message;
 
@@ -19,7 +18,7 @@ use crate::requests::{
     AckReport, HistoryReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader,
     ProposeError,
 };
-use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
+use crate::types::{AppendResponse, Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 
 pub(super) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("a peer's message is malformed: {what}"))
@@ -76,66 +75,30 @@ pub(super) fn decode_append_request(
     })
 }
 
-fn to_append_response(result: proto::append_response::Result) -> proto::AppendResponse {
+pub(super) fn encode_append_response(answer: &AppendResponse) -> proto::AppendResponse {
+    use proto::append_response::Result;
+    let result = match answer {
+        Ok(last) => {
+            Result::Accepted(proto::Accepted { whole: true, last: last.as_ref().map(to_bytes) })
+        }
+        // Without the hint, the leader finds the last common entry by bisection.
+        Err(AppendError::Conflict { log_id, hint: _ }) => {
+            Result::Conflict(proto::Conflict { at: Some(to_bytes(log_id)) })
+        }
+        Err(AppendError::HigherVote(vote)) => Result::HigherVote(to_bytes(vote)),
+    };
     proto::AppendResponse { result: Some(result) }
 }
 
-fn accepted_result(whole: bool, last: Option<LogId>) -> proto::append_response::Result {
-    let last = last.as_ref().map(to_bytes);
-    proto::append_response::Result::Accepted(proto::Accepted { whole, last })
-}
-
-pub(super) fn encode_append_response(
-    answer: &AppendEntriesResponse<TypeConfig>,
-) -> proto::AppendResponse {
-    use proto::append_response::Result;
-    to_append_response(match answer {
-        AppendEntriesResponse::Success => accepted_result(true, None),
-        AppendEntriesResponse::PartialSuccess(last) => accepted_result(false, *last),
-        AppendEntriesResponse::Conflict => Result::Conflict(proto::Conflict { at: None }),
-        AppendEntriesResponse::HigherVote(vote) => Result::HigherVote(to_bytes(vote)),
-    })
-}
-
-pub(super) fn decode_append_response(
-    answer: proto::AppendResponse,
-) -> io::Result<AppendEntriesResponse<TypeConfig>> {
-    use proto::append_response::Result;
-    Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
-        Result::Accepted(accepted) if accepted.whole => AppendEntriesResponse::Success,
-        Result::Accepted(accepted) => {
-            AppendEntriesResponse::PartialSuccess(decode_log_id(accepted.last)?)
-        }
-        Result::Conflict(_) => AppendEntriesResponse::Conflict,
-        Result::HigherVote(bytes) => AppendEntriesResponse::HigherVote(decode_vote(bytes)?),
-    })
-}
-
-/// Encodes the response to one request in a stream of pipelined AppendEntries requests.
-pub(super) fn encode_pipeline_response(
-    answer: &StreamAppendResult<TypeConfig>,
-) -> proto::AppendResponse {
-    use proto::append_response::Result;
-    to_append_response(match answer {
-        Ok(last) => accepted_result(false, *last),
-        Err(StreamAppendError::Conflict(at)) => {
-            Result::Conflict(proto::Conflict { at: Some(to_bytes(at)) })
-        }
-        Err(StreamAppendError::HigherVote(vote)) => Result::HigherVote(to_bytes(vote)),
-    })
-}
-
-pub(super) fn decode_pipeline_response(
-    answer: proto::AppendResponse,
-) -> io::Result<StreamAppendResult<TypeConfig>> {
+pub(super) fn decode_append_response(answer: proto::AppendResponse) -> io::Result<AppendResponse> {
     use proto::append_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Accepted(accepted) => Ok(decode_log_id(accepted.last)?),
         Result::Conflict(conflict) => {
             let at = decode_log_id(conflict.at)?.ok_or_else(|| malformed("a conflict nowhere"))?;
-            Err(StreamAppendError::Conflict(at))
+            Err(AppendError::Conflict { log_id: at, hint: None })
         }
-        Result::HigherVote(bytes) => Err(StreamAppendError::HigherVote(decode_vote(bytes)?)),
+        Result::HigherVote(bytes) => Err(AppendError::HigherVote(decode_vote(bytes)?)),
     })
 }
 
@@ -146,17 +109,28 @@ pub(super) fn encode_vote_request(
     proto::VoteRequest {
         vote: to_bytes(&request.vote),
         last: request.last_log_id.as_ref().map(to_bytes),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(to_bytes),
         pre,
     }
 }
 
+/// `own_vote` is the vote of the node that has received the request.
 pub(super) fn decode_vote_request(
     request: proto::VoteRequest,
+    own_vote: Option<Vote>,
 ) -> io::Result<VoteRequest<TypeConfig>> {
-    let mut read = VoteRequest::new(decode_vote(request.vote)?, decode_log_id(request.last)?);
-    read.leadership_transfer = request.leadership_transfer;
-    Ok(read)
+    let vote = decode_vote(request.vote)?;
+    let leadership_transfer_from = match request.transfer_from {
+        Some(leader) => Some(decode_vote(leader)?),
+        // Releases before 0.5.0 do not say which leader has handed over. It is the leader that this
+        // node follows, if the candidate asks for the term after that leader's.
+        None if request.leadership_transfer => {
+            own_vote.filter(|own| own.leader_id.term.checked_add(1) == Some(vote.leader_id.term))
+        }
+        None => None,
+    };
+    Ok(VoteRequest { vote, last_log_id: decode_log_id(request.last)?, leadership_transfer_from })
 }
 
 pub(super) fn encode_vote_response(answer: &VoteResponse<TypeConfig>) -> proto::VoteResponse {

@@ -200,7 +200,7 @@ impl proto::peer_server::Peer for PeerService {
             .filter_map(|request| future::ready(request.ok()));
         let answers = self.inbox.append_stream(requests.boxed());
         let answers = answers.map(|answer| match answer {
-            Ok(answer) => Ok(convert::encode_pipeline_response(&answer)),
+            Ok(answer) => Ok(convert::encode_append_response(&answer)),
             Err(error) => Err(unavailable(error)),
         });
         Ok(Response::new(answers.boxed()))
@@ -224,8 +224,8 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::VoteResponse>, Status> {
         let caller = self.authorise_caller(&request)?;
         let pre = request.get_ref().pre;
-        let request =
-            convert::decode_vote_request(request.into_inner()).map_err(invalid_argument)?;
+        let request = convert::decode_vote_request(request.into_inner(), self.inbox.own_vote())
+            .map_err(invalid_argument)?;
         check_caller_vote(caller, &request.vote)?;
         let answer = self.inbox.vote(request, pre).await.map_err(unavailable)?;
         Ok(Response::new(convert::encode_vote_response(&answer)))

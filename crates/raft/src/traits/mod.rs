@@ -15,7 +15,6 @@ pub use store::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store, Sync
 pub use transport::{
     AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
     ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,
-    MemberService, NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed,
-    RpcError, SnapshotResponse, StreamAppendResponse, StreamingError, Transport, Vote, VoteRequest,
-    VoteResponse,
+    MemberService, NoAnswer, NoPeers, Peer, PeerSnapshot, Proposal, ReplicationClosed, RpcError,
+    SnapshotResponse, StreamingError, Transport, Vote, VoteRequest, VoteResponse,
 };

@@ -24,8 +24,7 @@ use crate::types::{Snapshot, TypeConfig};
 /// Re-exports the message types, so that other crates can implement [`Transport`].
 pub use crate::types::{
     AppendRequest, AppendResponse, LeaderTransferRequest, LeaderTransferResponse, Proposal,
-    ReplicationClosed, RpcError, SnapshotResponse, StreamAppendResponse, StreamingError, Vote,
-    VoteRequest, VoteResponse,
+    ReplicationClosed, RpcError, SnapshotResponse, StreamingError, Vote, VoteRequest, VoteResponse,
 };
 
 pub type PeerSnapshot = Snapshot<SnapshotData>;
@@ -37,7 +36,7 @@ pub type CancelSignal = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
 pub type AppendRequests = BoxStream<'static, AppendRequest>;
 
 /// The responses to a stream of append requests, in the same order.
-pub type AppendResponses = BoxStream<'static, Result<StreamAppendResponse, RpcError>>;
+pub type AppendResponses = BoxStream<'static, Result<AppendResponse, RpcError>>;
 
 /// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
 /// delays the small messages that keep a leader in office.
@@ -92,16 +91,13 @@ pub struct LeadershipConfirmation {
 /// `limit`. In particular, a missing response never counts as a granted vote.
 #[async_trait::async_trait]
 pub trait Peer: Send + Sync + 'static {
-    /// Sends log entries. An empty request is a heartbeat.
-    async fn append(
+    /// Sends log entries without waiting for each response, and returns the responses in the same
+    /// order. An empty request is a heartbeat. `limit` applies to opening the stream.
+    async fn append_stream(
         &self,
-        request: AppendRequest,
+        requests: AppendRequests,
         limit: Duration,
-    ) -> Result<AppendResponse, RpcError>;
-
-    /// Returns the pipelined form of `append`, or `None` if the transport may reorder requests.
-    /// With `None`, the caller waits for each response before it sends the next request.
-    fn pipeline(&self) -> Option<&dyn Pipeline>;
+    ) -> Result<AppendResponses, RpcError>;
 
     /// Requests a vote, or a pre-vote if `pre` is set.
     async fn vote(
@@ -207,18 +203,6 @@ pub trait Peer: Send + Sync + 'static {
     }
 }
 
-/// Pipelined replication: sends append requests without waiting for each response.
-#[async_trait::async_trait]
-pub trait Pipeline: Send + Sync {
-    /// Sends the requests as they arrive, and returns their responses in the same order. `limit`
-    /// applies to each response.
-    async fn append_stream(
-        &self,
-        requests: AppendRequests,
-        limit: Duration,
-    ) -> Result<AppendResponses, RpcError>;
-}
-
 /// The transport of a node that runs alone. Every request fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
@@ -250,16 +234,12 @@ impl UnreachablePeer {
 
 #[async_trait::async_trait]
 impl Peer for UnreachablePeer {
-    async fn append(
+    async fn append_stream(
         &self,
-        _request: AppendRequest,
+        _requests: AppendRequests,
         _limit: Duration,
-    ) -> Result<AppendResponse, RpcError> {
+    ) -> Result<AppendResponses, RpcError> {
         Err(self.unreachable().into())
-    }
-
-    fn pipeline(&self) -> Option<&dyn Pipeline> {
-        None
     }
 
     async fn vote(
