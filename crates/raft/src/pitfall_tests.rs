@@ -349,6 +349,17 @@ async fn trap_26_batches_are_bounded_by_bytes() {
 }
 
 #[tokio::test]
+async fn replication_reads_nothing_from_a_range_whose_start_is_purged() {
+    let store: Arc<dyn Store> = Arc::new(SimStore::new());
+    let mut log = LogStore::open(store, Health::new(), Arc::new(SystemClock)).unwrap();
+    log.append((0..10).map(|index| proposal(index, vec![1])), IoFlushed::noop()).await.unwrap();
+    log.purge(log_id(4)).await.unwrap();
+    let mut reader = log.get_log_reader().await;
+    assert_eq!(reader.limited_get_log_entries(4, 10).await.unwrap().len(), 0);
+    assert_eq!(reader.limited_get_log_entries(5, 10).await.unwrap().len(), 5);
+}
+
+#[tokio::test]
 async fn a_gap_in_the_log_is_an_error() {
     let store: Arc<dyn Store> = Arc::new(MemStore::new());
     let mut log = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock)).unwrap();

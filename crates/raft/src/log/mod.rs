@@ -117,7 +117,7 @@ impl LogStore {
         reader.try_get_log_entries(index..=index).await.ok()?.first().map(Landmark::of_entry)
     }
 
-    /// Returns the first few megabytes of the entries in `[start, end)` that are not purged.
+    /// Returns the first few megabytes of the entries in `[start, end)`, or none if `start` is purged.
     pub(crate) async fn read_chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         LogReader::new(Arc::clone(&self.shared)).limited_get_log_entries(start, end).await
     }

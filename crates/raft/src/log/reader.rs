@@ -79,8 +79,12 @@ impl RaftLogReader<TypeConfig> for LogReader {
         Ok(self.shared.lock().vote)
     }
 
+    /// Returns nothing if the entry `start` is purged. Replication would send later entries as if
+    /// they began at `start`, and the gap would stop the follower.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, MAX_READ_BYTES).await
+        let entries = self.read(start, end, MAX_READ_BYTES).await?;
+        let begins_at_start = entries.first().is_some_and(|first| first.log_id.index == start);
+        Ok(if begins_at_start { entries } else { Vec::new() })
     }
 
     /// Reads in chunks, because after a restart the range may cover most of the log.
