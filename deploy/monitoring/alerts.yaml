@@ -87,7 +87,8 @@ groups:
           summary: "{{ $labels.instance }} saw more than five elections in 15 minutes."
           runbook: >-
             Each election delays requests. Look for members that restart, for CPU limits that throttle them, for
-            slow disks, and for packet loss between them.
+            slow disks, and for packet loss between them. If keystead_raft_round_trip_seconds is above 0.15, raise
+            cluster.election_timeout on all members.
 
       - alert: KeysteadInternalErrors
         expr: >-
@@ -150,7 +151,7 @@ groups:
           summary: The disk of {{ $labels.instance }} needs more than 100 ms for a sync.
           runbook: >-
             Every change waits for the disks of a majority. Move other work off this disk, or use a faster one. If
-            the node leads, run `keystead cluster transfer-leader` on it meanwhile.
+            the node leads, run `keystead cluster transfer-leader` on it meanwhile. Beyond 1 s, changes begin to time out.
 
       - alert: KeysteadClockOffset
         expr: keystead_raft_clock_offset_seconds > 2

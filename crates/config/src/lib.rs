@@ -23,6 +23,7 @@ mod seals;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod timings;
 mod transit;
 
 use std::net::SocketAddr;
@@ -35,7 +36,7 @@ use keystead_net::client_certificate::ClientCaConfig;
 use keystead_net::outbound::OutboundProxy;
 use keystead_net::proxies::ProxyOptions;
 use keystead_oidc::IssuerConfig;
-use keystead_raft::ReadConsistency;
+use keystead_raft::{ReadConsistency, Timings};
 use keystead_region::quotas::Quotas;
 use keystead_region::security::SecuritySettings;
 use keystead_telemetry::OtlpSettings;
@@ -80,6 +81,7 @@ pub struct Config {
     /// The listen address for other Regions. `None` if no other Region connects.
     pub region_addr: Option<SocketAddr>,
     pub cluster: ClusterConfig,
+    pub timings: Timings,
     pub read_consistency: ReadConsistency,
     /// The trusted proxies in front of the node.
     pub proxies: ProxyOptions,
@@ -213,6 +215,7 @@ impl Config {
             member_addr: listen::read_address(&read, "listen", "peers")?,
             region_addr: listen::read_address(&read, "listen", "regions")?,
             cluster: read_cluster(&read)?,
+            timings: timings::read_timings(&read)?,
             read_consistency: read_consistency(&read)?,
             proxies: proxies::read_proxies(&read)?,
             admin: read_admin(&read, tls.as_ref())?,

@@ -29,6 +29,12 @@ pub const SETTINGS: &[Setting] = &[
         "unseal_members",
         "let operators unseal other members with tokens of this node; default: false",
     ),
+    ("cluster", "heartbeat_interval", "time between the leader's heartbeats; default: 100ms"),
+    (
+        "cluster",
+        "election_timeout",
+        "how long a heartbeat keeps the leader in office; the same on all members; default: 400ms",
+    ),
     ("reads", "mode", "strict (default) or bounded"),
     ("reads", "bound", "maximum age of the state in bounded reads; default: 100ms"),
     ("proxies", "trusted", "addresses and CIDR ranges of trusted proxies"),

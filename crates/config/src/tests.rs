@@ -174,3 +174,24 @@ fn read_mode_defaults_to_strict_and_can_be_bounded() {
     );
     assert!(parse(&format!("{MINIMAL_CONFIG}\n[reads]\nmode = \"stale\"")).is_err());
 }
+
+#[test]
+fn raft_timings_are_checked_against_each_other() {
+    let timings = |lines: &str| {
+        parse(&format!("{MINIMAL_CONFIG}\n[cluster]\n{lines}")).map(|config| config.timings)
+    };
+    assert_eq!(timings("").unwrap(), Timings::default());
+    assert_eq!(
+        timings("heartbeat_interval = '250ms'\nelection_timeout = '2s'").unwrap(),
+        Timings::new(Duration::from_millis(250), Duration::from_secs(2))
+    );
+    for (line, cause) in [
+        ("heartbeat_interval = '0ms'", "between 10ms and 1s"),
+        ("heartbeat_interval = '101ms'", "(400ms) must be at least 4 times"),
+        ("election_timeout = '11s'", "at most 10s"),
+        ("election_timeout = 1000", "cluster.election_timeout"),
+    ] {
+        let error = format!("{:#}", timings(line).unwrap_err());
+        assert!(error.contains(cause), "{error}");
+    }
+}

@@ -10,7 +10,7 @@ use keystead_crypto::seal::{self, Seal, SealError, WrappedRootKey};
 use keystead_raft::traits::{NoPeers, Store, Transport};
 use keystead_raft::{
     DiskGuard, InitialiseError, MemStore, Member, MinFreeSpace, Node, NodeMetadata, NodeOptions,
-    ReadConsistency, RocksStore, SnapshotStore,
+    ReadConsistency, RocksStore, SnapshotStore, Timings,
 };
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
@@ -46,6 +46,7 @@ pub struct NodeSetup<'a> {
     pub transport: Arc<dyn Transport>,
     /// How fresh the state must be for a read.
     pub read_consistency: ReadConsistency,
+    pub timings: Timings,
 }
 
 impl<'a> NodeSetup<'a> {
@@ -61,6 +62,7 @@ impl<'a> NodeSetup<'a> {
             member,
             transport,
             read_consistency: reads,
+            timings: Timings::default(),
         }
     }
 
@@ -165,6 +167,7 @@ async fn start(
         member,
         transport,
         read_consistency: reads,
+        timings,
         ..
     } = setup;
     if format.region != *region {
@@ -183,6 +186,7 @@ async fn start(
     let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());
     options.clock = Arc::new(ServerClock);
     (options.member, options.transport, options.read_consistency) = (member, transport, reads);
+    options.timings = timings;
     options.disk_guard = disk;
     if let DataLocation::Folder(folder) = place {
         options.archive =

@@ -81,6 +81,7 @@ pub fn build_node_setup<'a>(
         min_free: config.min_free_bytes.map_or_else(MinFreeSpace::default, MinFreeSpace::Bytes),
         member: local_member(config, listening),
         transport,
+        timings: config.timings.clone(),
         read_consistency: config.read_consistency,
         ..NodeSetup::single_node(&config.region, place, seals)
     }

@@ -49,8 +49,10 @@ impl<'a> StartingNode<'a> {
             config.cluster.join_secret_file.as_deref().map(read_join_credential).transpose()?;
         let addresses = Arc::new(LastAddresses::open(&config.data_dir));
         let peers = peers.map(|listener| listener.with_last_addresses(addresses.clone()));
-        let transport =
-            Arc::new(GrpcTransport::new(&config.cluster.seeds).with_last_addresses(addresses));
+        let transport = Arc::new(
+            GrpcTransport::new(&config.cluster.seeds, config.timings.clone())
+                .with_last_addresses(addresses),
+        );
         Ok(Self {
             config,
             audit,

@@ -10,8 +10,9 @@ use tokio::task::JoinHandle;
 use crate::barrier::{ReadIndexRound, ViewRound};
 use crate::blocking::run_maybe_blocking;
 use crate::node_core::Core;
-use crate::options::Timings;
+use crate::quorum_loss::pause_without_quorum;
 use crate::rounds::RoundRunner;
+use crate::timings::Timings;
 
 /// How long requests wait for a leader. Once there has been none for this long, they fail at once.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -43,6 +44,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(read_index_rounds.run()),
         tokio::spawn(compare_clocks(Arc::clone(core))),
         tokio::spawn(avoid_leading_if_unhealthy(Arc::clone(core))),
+        tokio::spawn(pause_without_quorum(Arc::clone(core), timings.clone())),
         tokio::spawn(log_leader_changes(Arc::clone(core))),
         tokio::spawn(write_rows(Arc::clone(core))),
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
@@ -76,8 +78,8 @@ async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
     loop {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
-        let may_lead =
-            !unfit || core.is_leader() || core.is_leader_silent_for(UNHEALTHY_ELECTION_DELAY).await;
+        let delay = UNHEALTHY_ELECTION_DELAY + core.election_grace.extra_election_time();
+        let may_lead = !unfit || core.is_leader() || core.is_leader_silent_for(delay).await;
         core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_verified());
         if unfit {
             core.transfer_to_healthier_member().await;

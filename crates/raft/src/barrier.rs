@@ -146,6 +146,11 @@ impl Round for ViewRound {
     async fn leader_changed(&mut self) -> Option<bool> {
         leader_changed(&mut self.server_metrics).await
     }
+
+    /// The call to the leader, the leader's round that has begun already, and its next round.
+    fn network_time(&self) -> Duration {
+        3 * self.core.latencies.round_trip()
+    }
 }
 
 /// The barrier round of the leader: confirms its leadership, and returns the read index.
@@ -180,6 +185,10 @@ impl Round for ReadIndexRound {
 
     async fn leader_changed(&mut self) -> Option<bool> {
         leader_changed(&mut self.server_metrics).await
+    }
+
+    fn network_time(&self) -> Duration {
+        self.core.latencies.round_trip()
     }
 }
 

@@ -26,7 +26,6 @@ use crate::types::{AppendRequest, SnapshotMeta, Vote};
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time between two comparisons, however often one is asked for.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often the sender of a snapshot is asked. Releases before 0.4.0 never answer.
 const ATTEMPTS_BEFORE_SNAPSHOT: usize = 3;
 
@@ -55,6 +54,7 @@ impl Core {
             // The timeout is the usual case.
             let _ = timeout(COMPARISON_INTERVAL, self.fork_suspected.notified()).await;
             let answers = self.compare_histories().await;
+            self.latencies.retain_members(|id| answers.iter().any(|(member, _)| *member == id));
             let those = |holds: fn(&Option<HistoryReport>) -> bool| -> Vec<NodeId> {
                 answers.iter().filter(|(_, report)| holds(report)).map(|(id, _)| *id).collect()
             };
@@ -105,7 +105,9 @@ impl Core {
     async fn compare_through(&self, id: NodeId, peer: &dyn Peer) -> Option<HistoryReport> {
         // In this order, and before the question: a leader from `vote` on has the entry `applied`.
         let (applied, vote) = (self.history.last(), self.log.vote());
-        let report = peer.history(self.has_forked(), REQUEST_TIMEOUT).await.ok()?;
+        let asked_at = self.clock.monotonic();
+        let report = peer.history(self.has_forked(), self.call_timeout).await.ok()?;
+        self.latencies.record_call(id, self.clock.monotonic().saturating_duration_since(asked_at));
         let leads_without_entry =
             report.leadership.zip(applied).is_some_and(|(leader, applied)| {
                 is_at_least(&leader.0, vote) && leader.1 < applied.log_id.index
@@ -127,7 +129,7 @@ impl Core {
         let lacks = || applied.is_some_and(|entry| entry.log_id.index > self.last_index());
         self.is_leader()
             && lacks()
-            && self.read_index(self.clock.monotonic() + REQUEST_TIMEOUT).await.is_ok()
+            && self.read_index(self.clock.monotonic() + self.call_timeout).await.is_ok()
             && lacks()
     }
 

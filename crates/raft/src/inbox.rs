@@ -13,11 +13,12 @@ use keystead_state::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
 use openraft::errors::RaftError;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use crate::commit_index_guard;
+use crate::election_grace::denied_pre_vote;
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
@@ -125,6 +126,9 @@ impl Inbox {
             // Do not vote without a log: the disk may have been emptied after an earlier vote.
             return Err(NoAnswer("this node has no log yet".to_owned()));
         }
+        if pre && self.0.election_grace.is_running() {
+            return Ok(denied_pre_vote());
+        }
         let raft = &self.0.raft;
         let rollback_guard = &self.0.rollback_guard;
         if rollback_guard.may_have_voted(&request.vote)
@@ -162,8 +166,17 @@ impl Inbox {
         request: TransferLeaderRequest<TypeConfig>,
     ) -> Answer<TransferLeaderResponse<TypeConfig>> {
         self.0.rollback_guard.ensure_verified()?;
-        let answer = self.0.raft.handle_transfer_leader(request).await;
-        answer.map_err(|error| NoAnswer(error.to_string()))
+        let grace = &self.0.election_grace;
+        if self.own_vote().as_ref() == Some(request.from_leader()) {
+            grace.begin();
+        }
+        loop {
+            match self.0.raft.handle_transfer_leader(request.clone()).await {
+                // Openraft has waited for one election timeout, but a slow disk needs longer.
+                Ok(Err(TransferLeaderError::LogNotFlushed { .. })) if grace.is_running() => {}
+                answer => return answer.map_err(|error| NoAnswer(error.to_string())),
+            }
+        }
     }
 
     /// Returns whether this node's vote is still the leader's `vote`, and this node's wall clock.

@@ -278,7 +278,7 @@ impl Core {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        match timeout(TRANSFER_TIMEOUT, moved).await {
+        match timeout(TRANSFER_TIMEOUT + self.election_grace.extra_election_time(), moved).await {
             Ok(()) => Ok(MembershipStatus::Voter),
             Err(_) => refused(format!("node {to} did not take the leadership over in time")),
         }

@@ -1,6 +1,7 @@
 //! Implements openraft's network traits on a [`Transport`].
 
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -18,7 +19,9 @@ use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
 use crate::divergence::Divergence;
+use crate::election_grace::{ElectionGrace, MAX_GRACE_PERIOD, denied_pre_vote};
 use crate::member::Member;
+use crate::peer_cache::PeerCache;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::types::{AppendResponse, ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
@@ -30,23 +33,21 @@ pub(crate) type WatchedMembership =
 /// Creates one client for each combination of peer and [`ConnectionPurpose`].
 #[derive(Clone)]
 pub(crate) struct NetworkFactory {
-    transport: Arc<dyn Transport>,
-    divergence: Arc<Divergence>,
-    membership: WatchedMembership,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) peers: Arc<PeerCache>,
+    pub(crate) divergence: Arc<Divergence>,
+    pub(crate) membership: WatchedMembership,
+    pub(crate) election_grace: Arc<ElectionGrace>,
+    pub(crate) is_leader_paused: Arc<AtomicBool>,
 }
 
 impl NetworkFactory {
-    pub(crate) fn new(
-        transport: Arc<dyn Transport>,
-        divergence: Arc<Divergence>,
-        membership: WatchedMembership,
-    ) -> Self {
-        Self { transport, divergence, membership }
-    }
-
     fn client(&self, target: u64, member: &Member, link: ConnectionPurpose) -> Client {
-        let peer = self.transport.peer(Some(NodeId(target)), &member.address, link);
-        Client { peer, target, address: member.address.clone(), link, factory: self.clone() }
+        let peer = match link {
+            ConnectionPurpose::Heartbeat => self.peers.get(NodeId(target), member, link),
+            _ => self.transport.peer(Some(NodeId(target)), &member.address, link).into(),
+        };
+        Client { peer, target, member: member.clone(), link, factory: self.clone() }
     }
 }
 
@@ -68,28 +69,44 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
 /// The delay between two requests to a peer that does not respond.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The answer to a request of an election may wait for a sync, and is useful while that election lasts.
+const ELECTION_CALL_TIMEOUT: Duration = MAX_GRACE_PERIOD;
 
 /// Openraft's client for one peer.
 pub(crate) struct Client {
-    peer: Box<dyn Peer>,
+    peer: Arc<dyn Peer>,
     target: u64,
-    address: String,
+    member: Member,
     link: ConnectionPurpose,
     factory: NetworkFactory,
 }
 
 impl Client {
     /// Follows a member that has moved: openraft keeps its clients when only an address changes.
-    fn peer(&mut self) -> &mut dyn Peer {
+    fn peer(&mut self) -> &dyn Peer {
         let moved = self.factory.membership.get().and_then(|watched| {
             let metrics = watched.borrow_watched();
             let member = metrics.membership_config.membership().get_node(&self.target);
-            member.filter(|member| member.address != self.address).cloned()
+            member.filter(|member| member.address != self.member.address).cloned()
         });
         if let Some(member) = moved {
             *self = self.factory.client(self.target, &member, self.link);
         }
-        &mut *self.peer
+        &*self.peer
+    }
+
+    fn ensure_not_paused(&self) -> Result<(), NoAnswer> {
+        if self.factory.is_leader_paused.load(Ordering::Relaxed) {
+            return Err(NoAnswer("this leader pauses, because no majority answers".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Returns the connection for the requests of an election. Openraft creates a client for each
+    /// of them, and a new connection would cost two more round trips each time. This one stays open,
+    /// and then carries the winner's heartbeats.
+    fn election_peer(&self) -> Arc<dyn Peer> {
+        self.factory.peers.get(NodeId(self.target), &self.member, ConnectionPurpose::Heartbeat)
     }
 }
 
@@ -117,6 +134,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
+            // Each heartbeat opens a stream. An open one gets no new entries once the lease has ended.
+            self.ensure_not_paused()?;
             let responses = self.peer().append_stream(input.boxed(), option.hard_ttl()).await?;
             Ok(responses as BoxStream<'s, _>)
         })
@@ -125,17 +144,20 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.peer().vote(request, false, option.hard_ttl()).await
+        self.election_peer().vote(request, false, ELECTION_CALL_TIMEOUT).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.peer().vote(request, true, option.hard_ttl()).await
+        if self.factory.election_grace.is_running() {
+            return Ok(denied_pre_vote());
+        }
+        self.election_peer().vote(request, true, ELECTION_CALL_TIMEOUT).await
     }
 
     async fn full_snapshot(
@@ -148,6 +170,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         if self.factory.divergence.has_diverged() {
             return Err(NoAnswer("this node has diverged and sends no snapshot".to_owned()).into());
         }
+        self.ensure_not_paused()?;
         self.peer().send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
     }
 
@@ -160,8 +183,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        self.peer().transfer_leader(request, option.hard_ttl()).await
+        self.factory.election_grace.begin();
+        self.election_peer().transfer_leader(request, ELECTION_CALL_TIMEOUT).await
     }
 }

@@ -25,10 +25,12 @@ use crate::codec::Codec;
 use crate::copies::CopyVerdicts;
 use crate::disk_verdict::{DiskVerdict, RolledBack};
 use crate::divergence::Divergence;
+use crate::election_grace::ElectionGrace;
 use crate::erase::{self, EraseError};
 use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::inbox::Inbox;
+use crate::latencies::Latencies;
 use crate::leader_contact::{FailedCalls, LeaderCheck};
 use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
@@ -115,17 +117,25 @@ impl Node {
             .await?;
             let (publisher, removed_members) = (machine.publisher(), machine.removed_members());
             check_cluster_id(&publisher.view(), format.cluster_id)?;
-            let log = open_log(&store, &health, &clock).await?;
+            let latencies = Arc::new(Latencies::default());
+            let election_grace =
+                Arc::new(ElectionGrace::new(options.timings.clone(), Arc::clone(&latencies)));
+            let log = open_log(&store, &health, &clock, Arc::clone(&election_grace)).await?;
             snapshots.discard_if_before(log.purged_index().unwrap_or_default())?;
 
             let (replacer, history) = (machine.replacer(), machine.history());
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
             let membership = WatchedMembership::default();
-            let network = NetworkFactory::new(
-                Arc::clone(&transport),
-                Arc::clone(&divergence),
-                Arc::clone(&membership),
-            );
+            let peers = Arc::new(PeerCache::new(Arc::clone(&transport)));
+            let is_leader_paused = Arc::default();
+            let network = NetworkFactory {
+                transport: Arc::clone(&transport),
+                peers: Arc::clone(&peers),
+                divergence: Arc::clone(&divergence),
+                membership: Arc::clone(&membership),
+                election_grace: Arc::clone(&election_grace),
+                is_leader_paused: Arc::clone(&is_leader_paused),
+            };
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
@@ -154,7 +164,11 @@ impl Node {
                 clock,
                 entropy: options.entropy,
                 disk: options.disk_guard,
-                peers: PeerCache::new(Arc::clone(&transport)),
+                peers,
+                latencies,
+                election_grace,
+                is_leader_paused,
+                call_timeout: options.timings.call_timeout(),
                 time: TimeProposer::default(),
                 view_rounds: Arc::new(RoundQueue::new()),
                 read_index_rounds: Arc::new(RoundQueue::new()),
@@ -488,10 +502,11 @@ async fn open_log(
     store: &Arc<dyn Store>,
     health: &Health,
     clock: &Arc<dyn Clock>,
+    election_grace: Arc<ElectionGrace>,
 ) -> io::Result<LogStore> {
     let (blocks, store, health, clock) =
         (store.is_blocking(), Arc::clone(store), health.clone(), Arc::clone(clock));
-    run_maybe_blocking(blocks, move || LogStore::open(store, health, clock)).await
+    run_maybe_blocking(blocks, move || LogStore::open(store, health, clock, election_grace)).await
 }
 
 fn check_cluster_id(view: &View, expected: ClusterId) -> Result<(), StartError> {

@@ -18,9 +18,11 @@ use crate::codec::Codec;
 use crate::copies::CopyVerdicts;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
+use crate::election_grace::ElectionGrace;
 use crate::fork_claims::ForkClaims;
 use crate::health::Health;
 use crate::history::History;
+use crate::latencies::Latencies;
 use crate::leader_contact::{FailedCalls, LeaderCheck};
 use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
@@ -57,7 +59,13 @@ pub(crate) struct Core {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) disk: DiskGuard,
-    pub(crate) peers: PeerCache,
+    pub(crate) peers: Arc<PeerCache>,
+    pub(crate) latencies: Arc<Latencies>,
+    pub(crate) election_grace: Arc<ElectionGrace>,
+    /// Whether this node sends no heartbeats or entries for now: see `crate::quorum_loss`.
+    pub(crate) is_leader_paused: Arc<AtomicBool>,
+    /// How long a member may take to answer a call that needs no disk.
+    pub(crate) call_timeout: Duration,
     pub(crate) time: TimeProposer,
     /// Requests of this node that wait for a View.
     pub(crate) view_rounds: Arc<RoundQueue<Arc<View>>>,

@@ -326,7 +326,8 @@ async fn commit_index_from_a_later_term_is_ignored() {
 #[tokio::test]
 async fn trap_26_batches_are_bounded_by_bytes() {
     let store: Arc<dyn Store> = Arc::new(MemStore::new());
-    let open = || LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock));
+    let open =
+        || LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock), Arc::default());
     let mut log = open().unwrap();
     let entries: Vec<Entry> = (0..20).map(|index| proposal(index, vec![0; 600_000])).collect();
     log.append(entries.clone(), IoFlushed::noop()).await.unwrap();
@@ -351,7 +352,8 @@ async fn trap_26_batches_are_bounded_by_bytes() {
 #[tokio::test]
 async fn replication_reads_nothing_from_a_range_whose_start_is_purged() {
     let store: Arc<dyn Store> = Arc::new(SimStore::new());
-    let mut log = LogStore::open(store, Health::new(), Arc::new(SystemClock)).unwrap();
+    let mut log =
+        LogStore::open(store, Health::new(), Arc::new(SystemClock), Arc::default()).unwrap();
     log.append((0..10).map(|index| proposal(index, vec![1])), IoFlushed::noop()).await.unwrap();
     log.purge(log_id(4)).await.unwrap();
     let mut reader = log.get_log_reader().await;
@@ -362,7 +364,9 @@ async fn replication_reads_nothing_from_a_range_whose_start_is_purged() {
 #[tokio::test]
 async fn a_gap_in_the_log_is_an_error() {
     let store: Arc<dyn Store> = Arc::new(MemStore::new());
-    let mut log = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock)).unwrap();
+    let mut log =
+        LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock), Arc::default())
+            .unwrap();
     let entries: Vec<Entry> = (0..10).map(|index| proposal(index, vec![1])).collect();
     log.append(entries, IoFlushed::noop()).await.unwrap();
     let hole = log.append([proposal(12, vec![1])], IoFlushed::noop()).await;
@@ -371,13 +375,15 @@ async fn a_gap_in_the_log_is_an_error() {
     let mut batch = crate::traits::Batch::default();
     batch.delete(Column::RaftLog, 4u64.to_be_bytes());
     store.write(batch).unwrap();
-    let reopened = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock));
+    let reopened =
+        LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock), Arc::default());
     assert!(reopened.is_err(), "it would be missed when a member needs it");
 
     let mut batch = crate::traits::Batch::default();
     batch.delete(Column::RaftLog, 0u64.to_be_bytes());
     store.write(batch).unwrap();
-    let reopened = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock));
+    let reopened =
+        LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock), Arc::default());
     assert!(reopened.is_err(), "a log that lost its beginning is not a shorter log");
 }
 

@@ -16,8 +16,10 @@ use crate::time::{ReplicatedClock, TimeProposer};
 use crate::traits::ConnectionPurpose;
 use crate::types::Proposal;
 
-/// How long one attempt may take before the leader is looked up again.
+/// How long the first attempt may take on fast machines, before the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A command may wait for the batch before its own, and each batch for a sync that has begun.
+const STEPS_PER_ATTEMPT: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The signature of `TimeProposer::next_time` and `TimeProposer::majority_time`.
@@ -48,13 +50,16 @@ impl Core {
         let deadline = self.clock.monotonic() + self.propose_timeout;
         // Whether a failed attempt may have reached the log, and so may still be applied.
         let mut may_take_effect = false;
+        let mut attempt_timeout = ATTEMPT_TIMEOUT + STEPS_PER_ATTEMPT * self.latencies.step();
         loop {
             if self.is_stopping() {
                 return Err(ProposeError::Stopped);
             }
             let leader = self.leader();
             let here = leader.as_ref().is_some_and(|(id, _)| *id == self.node_id);
-            let error = match self.propose_once(leader, &command, deadline).await {
+            let began = self.clock.monotonic();
+            let limit = deadline.saturating_duration_since(began).min(attempt_timeout);
+            let error = match self.propose_once(leader, &command, limit).await {
                 Ok((outcome, index)) => {
                     let applied = timeout_at(deadline, self.view_publisher.wait_for(index));
                     applied.await.map_err(|_| ProposeError::Timeout)?;
@@ -75,6 +80,10 @@ impl Core {
                     error
                 });
             }
+            if self.clock.monotonic() >= began + limit.mul_f32(0.9) {
+                // The attempt has used up its time. The other members' disks may be slower than this one.
+                attempt_timeout = 2 * limit;
+            }
             tracing::debug!(%error, "a command is proposed once more");
             sleep(RETRY_DELAY).await;
         }
@@ -84,9 +93,8 @@ impl Core {
         &self,
         leader: Option<(NodeId, Member)>,
         command: &Command,
-        deadline: Instant,
+        limit: Duration,
     ) -> Result<(Outcome, u64), ProposeError> {
-        let limit = deadline.saturating_duration_since(self.clock.monotonic()).min(ATTEMPT_TIMEOUT);
         match leader {
             Some((id, _)) if id == self.node_id => {
                 self.propose_as_leader(command.clone(), limit).await

@@ -40,7 +40,6 @@ use crate::traits::{ConnectionPurpose, NoAnswer};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
 const BROADCAST_INTERVAL: Duration = Duration::from_secs(1);
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long a starting node holds back in elections, so that a member with a longer log can win.
 const LONGER_LOG_HEAD_START: Duration = Duration::from_secs(3);
@@ -167,7 +166,9 @@ impl Core {
     async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
         let seen = VoteRequest::new(Vote::new(term, 0), self.log.last_log_id());
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
-        let until = self.clock.monotonic() + LONGER_LOG_HEAD_START;
+        let until = self.clock.monotonic()
+            + LONGER_LOG_HEAD_START
+            + self.election_grace.extra_election_time();
         self.rollback_guard.mark_verified(term, longest.map(|longest| (longest, until)));
         while self
             .rollback_guard
@@ -204,7 +205,7 @@ impl Core {
             let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
                 let (peer, known) =
                     (self.peers.get(id, member, ConnectionPurpose::Forwarding), known.clone());
-                async move { peer.record_acks(known, term, REQUEST_TIMEOUT).await }
+                async move { peer.record_acks(known, term, self.call_timeout).await }
             });
             // A member that misses this broadcast receives the next one.
             future::join_all(others).await;
@@ -283,6 +284,6 @@ impl Core {
 
     async fn request_ack_report(&self, id: NodeId, member: &Member) -> Option<(u64, AckReport)> {
         let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
-        Some((id.0, peer.ack_report(REQUEST_TIMEOUT).await.ok()?))
+        Some((id.0, peer.ack_report(self.call_timeout).await.ok()?))
     }
 }

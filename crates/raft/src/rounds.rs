@@ -18,7 +18,7 @@ use crate::traits::Clock;
 
 /// The delay between two attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How long one attempt may take.
+/// How long one attempt may take, besides `Round::network_time`.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long one attempt may take after there has been no leader for `RoundRunner::leader_wait`.
 const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(60);
@@ -100,6 +100,9 @@ pub(crate) trait Round: Send + Sync + 'static {
     async fn confirm(&self, attempt: Instant, latest: Instant)
     -> Result<Self::Output, Unavailable>;
 
+    /// Returns how long the messages of one attempt may be under way.
+    fn network_time(&self) -> Duration;
+
     /// Waits until the leader may have changed, and returns whether a leader is known. Returns
     /// `None` if the node has stopped.
     async fn leader_changed(&mut self) -> Option<bool>;
@@ -153,7 +156,8 @@ impl<C: Round> RoundRunner<C> {
             metrics::counter!("keystead_raft_barrier_rounds_total").increment(1);
             let limit =
                 if self.leader_wait_expired() { SHORT_ATTEMPT_TIMEOUT } else { ATTEMPT_TIMEOUT };
-            let result = self.round.confirm(latest.min(now + limit), latest).await;
+            let attempt = latest.min(now + limit + self.round.network_time());
+            let result = self.round.confirm(attempt, latest).await;
             match &result {
                 Ok(_) => {
                     self.update_leader_wait(true);
@@ -226,6 +230,10 @@ mod tests {
             let (end, ended) = oneshot::channel();
             self.started_tx.send(end).unwrap();
             ended.await.unwrap()
+        }
+
+        fn network_time(&self) -> Duration {
+            Duration::ZERO
         }
 
         async fn leader_changed(&mut self) -> Option<bool> {

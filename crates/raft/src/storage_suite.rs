@@ -55,8 +55,13 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
             _ => SnapshotStore::in_memory(),
         };
         let health = Health::new();
-        let log =
-            LogStore::open(Arc::clone(&store), health.clone(), Arc::new(SystemClock)).unwrap();
+        let log = LogStore::open(
+            Arc::clone(&store),
+            health.clone(),
+            Arc::new(SystemClock),
+            Arc::default(),
+        )
+        .unwrap();
         let machine = Machine::open(store, self.codec.clone(), health, Arc::new(snapshots));
         Ok((folder, log, machine.await.unwrap().0))
     }

@@ -197,6 +197,15 @@ fn describe_activity() {
         "keystead_connections_evicted_total",
         "Connections closed because unfinished requests and unread responses held too much memory."
     );
+    describe_counter!(
+        "keystead_raft_failed_elections_total",
+        "Elections that this node saw end before their leader had committed an entry."
+    );
+    describe_gauge!(
+        "keystead_raft_round_trip_seconds",
+        Unit::Seconds,
+        "Duration of a round trip to the most distant member."
+    );
     describe_histogram!(
         "keystead_raft_sync_seconds",
         Unit::Seconds,

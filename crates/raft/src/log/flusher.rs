@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::ack_watermark::{LogEnd, WatermarkStore};
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
+use crate::latencies::Latencies;
 use crate::traits::{Clock, Store};
 use crate::types::{IoFlushed, Vote};
 
@@ -42,6 +43,7 @@ struct Syncer {
     watermarks: Arc<WatermarkStore>,
     health: Health,
     clock: Arc<dyn Clock>,
+    latencies: Arc<Latencies>,
 }
 
 impl Flusher {
@@ -50,9 +52,10 @@ impl Flusher {
         watermarks: Arc<WatermarkStore>,
         health: Health,
         clock: Arc<dyn Clock>,
+        latencies: Arc<Latencies>,
     ) -> io::Result<Self> {
         let blocks = store.is_blocking();
-        let syncer = Arc::new(Syncer { store, watermarks, health, clock });
+        let syncer = Arc::new(Syncer { store, watermarks, health, clock, latencies });
         let thread = if blocks { Some(FlusherThread::start(Arc::clone(&syncer))?) } else { None };
         Ok(Self { syncer, thread })
     }
@@ -133,6 +136,7 @@ impl Syncer {
             self.health.run_critical("noting what is promised", || self.advance_watermark(&waiting))
         });
         let took = self.clock.monotonic().duration_since(began);
+        self.latencies.record_sync(took);
         let entry_count: usize = waiting.iter().map(SyncWaiter::entry_count).sum();
         metrics::histogram!("keystead_raft_sync_duration_seconds").record(took);
         metrics::histogram!("keystead_raft_sync_batch_entries").record(entry_count as f64);

@@ -22,6 +22,7 @@ use flusher::{Flusher, SyncWaiter};
 use openraft::storage::RaftLogStorage;
 use openraft::{LogState, RaftLogReader};
 
+use crate::election_grace::ElectionGrace;
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
 use crate::landmark::Landmark;
@@ -49,6 +50,7 @@ struct Shared {
     store: Arc<dyn Store>,
     health: Health,
     flusher: Flusher,
+    election_grace: Arc<ElectionGrace>,
     watermarks: Arc<WatermarkStore>,
     state: Mutex<State>,
     /// The vote, for readers that must not wait for `state`, which is locked during writes.
@@ -88,16 +90,30 @@ impl LogStore {
         store: Arc<dyn Store>,
         health: Health,
         clock: Arc<dyn Clock>,
+        election_grace: Arc<ElectionGrace>,
     ) -> io::Result<Self> {
         let state = State::read(&*store)?;
         state.check_readable_without_gaps(&*store)?;
         let found = Watermark { vote: state.vote, last_log_id: state.last };
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
-        let flusher =
-            Flusher::start(Arc::clone(&store), Arc::clone(&watermarks), health.clone(), clock)?;
+        let flusher = Flusher::start(
+            Arc::clone(&store),
+            Arc::clone(&watermarks),
+            health.clone(),
+            clock,
+            Arc::clone(election_grace.latencies()),
+        )?;
         let (vote, version) = (Mutex::new(state.vote), AtomicU64::new(0));
-        let shared =
-            Shared { store, health, flusher, watermarks, state: Mutex::new(state), vote, version };
+        let shared = Shared {
+            store,
+            health,
+            flusher,
+            election_grace,
+            watermarks,
+            state: Mutex::new(state),
+            vote,
+            version,
+        };
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -154,6 +170,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.version.fetch_add(1, Ordering::SeqCst);
         *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner) = Some(*vote);
+        self.shared.election_grace.before_saving_vote(vote);
         let durable = {
             let mut state = self.shared.lock();
             let mut batch = Batch::default();
@@ -166,7 +183,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.shared.flusher.submit(SyncWaiter::Vote { vote: *vote, waiter: done });
             durable
         };
-        durable.await.map_err(|_| io::Error::other("the flusher has stopped"))?
+        let saved = durable.await;
+        self.shared.election_grace.after_saving_vote();
+        saved.map_err(|_| io::Error::other("the flusher has stopped"))?
     }
 
     /// Saves the commit index without a sync. If it is lost, the node learns it again. A node that
@@ -180,6 +199,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         self.shared.write("saving the commit index", batch)?;
         state.committed = committed;
+        if let Some(log_id) = committed {
+            self.shared.election_grace.note_commit(log_id.leader_id.term);
+        }
         Ok(())
     }
 

@@ -38,13 +38,16 @@ use crate::requests::{
     MembershipStatus, NextRootKey, NotLeader, ProposeError,
 };
 use crate::snapshot_data::IncomingSnapshot;
+use crate::timings::Timings;
 use crate::traits::{
     AppendRequests, AppendResponses, CancelSignal, ConnectionPurpose, LeadershipConfirmation,
     NoAnswer, Peer, PeerSnapshot, Transport,
 };
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// A member that has accepted a connection is there, so it gets more time. If it is distant or busy,
+/// a new attempt would only add to its work.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,13 +58,14 @@ pub struct GrpcTransport {
     identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
     seeds: Arc<[String]>,
     last_addresses: Arc<LastAddresses>,
+    timings: Timings,
 }
 
 impl GrpcTransport {
     /// Creates a transport that has no certificate or connections yet. If a member is not at the
     /// address that the membership records, the transport looks for it at the addresses `seeds`.
-    pub fn new(seeds: &[String]) -> Self {
-        Self { seeds: seeds.into(), ..Self::default() }
+    pub fn new(seeds: &[String], timings: Timings) -> Self {
+        Self { seeds: seeds.into(), timings, ..Self::default() }
     }
 
     /// Also looks for each member at its last IP address.
@@ -97,6 +101,7 @@ impl Transport for GrpcTransport {
             address: address.to_owned(),
             node_id,
             seeds: Arc::clone(&self.seeds),
+            tcp_timeout: self.timings.call_timeout(),
             seed_search: Arc::default(),
             last_addresses: Arc::clone(&self.last_addresses),
         };
@@ -113,9 +118,9 @@ fn lazy_client(connector: Connector) -> Option<PeerClient<Channel>> {
     // The scheme is `http` because the connector adds TLS itself.
     let endpoint = Endpoint::from_shared(format!("http://{}", connector.address)).ok()?;
     let endpoint = endpoint
-        .connect_timeout(CONNECT_TIMEOUT)
+        .connect_timeout(connector.tcp_timeout + HANDSHAKE_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE)
+        .keep_alive_timeout(KEEP_ALIVE.max(connector.tcp_timeout))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(8 << 20);

@@ -32,6 +32,8 @@ pub(super) struct Connector {
     pub(super) seeds: Arc<[String]>,
     pub(super) seed_search: Arc<SeedSearch>,
     pub(super) last_addresses: Arc<LastAddresses>,
+    /// How long an address may take to accept a TCP connection.
+    pub(super) tcp_timeout: Duration,
 }
 
 impl Connector {
@@ -39,7 +41,7 @@ impl Connector {
         let identity = self.identity.load_full();
         let identity = identity.ok_or_else(|| io::Error::other("no certificate yet"))?;
         let Some(node) = self.node_id else {
-            return connect_to_any_member(&self.address, &identity).await;
+            return connect_to_any_member(&self.address, &identity, self.tcp_timeout).await;
         };
         let resolved = lookup_host(self.address.clone())
             .map(|found| found.map(Vec::from_iter).map_err(|error| error.to_string()))
@@ -47,7 +49,7 @@ impl Connector {
             .shared();
         let recorded = async {
             let addresses = resolved.clone().await.map_err(io::Error::other)?;
-            connect_to_node(&addresses[..], node, &identity).await
+            connect_to_node(&addresses[..], node, &identity, self.tcp_timeout).await
         };
         let last = async {
             let address = self.last_address(node).ok_or(io::ErrorKind::NotFound)?;
@@ -55,12 +57,12 @@ impl Connector {
                 Ok(Ok(addresses)) if addresses.contains(&address) => {
                     Err(io::ErrorKind::AlreadyExists.into())
                 }
-                _ => connect_to_node(address, node, &identity).await,
+                _ => connect_to_node(address, node, &identity, self.tcp_timeout).await,
             }
         };
         let at_seeds = async {
             sleep(SEED_SEARCH_DELAY).await;
-            self.seed_search.connect_to_member(node, &self.seeds, &identity).await
+            self.seed_search.connect_to_member(node, &self.seeds, &identity, self.tcp_timeout).await
         };
         let stream = first_success(first_success(recorded, last), at_seeds).await?;
         self.last_addresses.set(node, stream.get_ref().0.peer_addr()?.ip());

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{self, BoxFuture};
 use keystead_types::NodeId;
 use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -45,12 +45,14 @@ impl SeedSearch {
         node: NodeId,
         seeds: &[String],
         identity: &NodeTlsIdentity,
+        tcp_timeout: Duration,
     ) -> io::Result<TlsStream<TcpStream>> {
         if !self.begin_search_if_due() {
             return Err(io::Error::other("it was looked for a moment ago"));
         }
         let asked = resolve_addresses(seeds).await.into_iter();
-        let asked = asked.map(|address| Box::pin(connect_to_node(address, node, identity)));
+        let asked =
+            asked.map(|address| Box::pin(connect_to_node(address, node, identity, tcp_timeout)));
         let asked: Vec<_> = asked.collect();
         if asked.is_empty() {
             return Err(io::Error::other("there are no seeds"));
@@ -74,10 +76,11 @@ impl SeedSearch {
 pub(super) async fn connect_to_any_member(
     address: impl ToSocketAddrs,
     identity: &NodeTlsIdentity,
+    tcp_timeout: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
     let name = identity.server_name();
     let name = name.ok_or_else(|| io::Error::other("a cluster without a name"))?;
-    let stream = TcpStream::connect(address).await?;
+    let stream = timeout(tcp_timeout, TcpStream::connect(address)).await??;
     stream.set_nodelay(true)?;
     let stream = TlsConnector::from(identity.client_config()).connect(name, stream).await?;
     identity.member_of(stream.get_ref().1)?;
@@ -90,8 +93,9 @@ pub(super) async fn connect_to_node(
     address: impl ToSocketAddrs,
     node: NodeId,
     identity: &NodeTlsIdentity,
+    tcp_timeout: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let stream = connect_to_any_member(address, identity).await?;
+    let stream = connect_to_any_member(address, identity, tcp_timeout).await?;
     if identity.member_of(stream.get_ref().1)? != node {
         return Err(io::Error::other("another member answers there"));
     }

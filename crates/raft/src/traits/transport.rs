@@ -42,9 +42,9 @@ pub type AppendResponses = BoxStream<'static, Result<AppendResponse, RpcError>>;
 /// delays the small messages that keep a leader in office.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConnectionPurpose {
-    /// Log entries and votes.
+    /// Log entries.
     Replication,
-    /// Heartbeats, read index requests and leadership confirmations.
+    /// Heartbeats, votes, read index requests and leadership confirmations.
     Heartbeat,
     Snapshot,
     /// Commands and membership changes that are forwarded to the leader, and all other requests.
