@@ -102,7 +102,7 @@ pub fn check_for_rollback<'a>(
             return Ok(());
         }
         // A rolled-back disk may have an expired certificate, which nothing else would renew.
-        if let Err(error) = renew_certificate(region, identity, data_dir) {
+        if let Err(error) = renew_certificate(region, identity, data_dir).await {
             tracing::warn!(%error, "cannot renew the certificate of this node");
         }
         let own = resolve_addresses(&[region.node().address().to_owned()]).await;

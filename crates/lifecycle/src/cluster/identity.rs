@@ -151,7 +151,7 @@ pub fn run_renewals<'a>(
                 renewed.is_none_or(|at: UnixMillis| at.plus(RENEW_AFTER_MS) <= now || now < at);
             let current = region.view().ca().map(|authority| authority.ca_rotation_step);
             if due || step != current {
-                match renew_certificate(region, identity, data_dir) {
+                match renew_certificate(region, identity, data_dir).await {
                     Ok(()) => (renewed, step) = (Some(now), current),
                     // A node that has just joined receives the CA with the state, within seconds.
                     Err(IdentityFileError::CreateCertificate(CaError::Missing)) => {}
@@ -168,7 +168,7 @@ pub fn run_renewals<'a>(
 }
 
 /// Signs a new certificate for this node's key, and updates the trusted CAs from the state.
-pub(super) fn renew_certificate(
+pub(super) async fn renew_certificate(
     region: &RegionServer,
     identity: &NodeTlsIdentity,
     data_dir: &Path,
@@ -189,7 +189,15 @@ pub(super) fn renew_certificate(
     // Update memory before the disk, so that a full disk does not disconnect the node.
     identity.set_trusted_cas(&stored.trusted_cas())?;
     identity.set_certificate(&certificate)?;
-    credentials.store(data_dir, &certificate, &stored.trusted_cas())?;
+    let authorities: Vec<Vec<u8>> = stored.trusted_cas().iter().map(|one| one.to_vec()).collect();
+    let folder = data_dir.to_owned();
+    // On a slow disk, the syncs would hold up a thread that heartbeats need.
+    let storing = tokio::task::spawn_blocking(move || {
+        let authorities: Vec<&[u8]> = authorities.iter().map(Vec::as_slice).collect();
+        credentials.store(&folder, &certificate, &authorities)
+    });
+    let path = data_dir.join(IDENTITY_DIR);
+    storing.await.map_err(|error| IdentityFileError::Io { path, cause: error.into() })??;
     region.node().set_ca_rotation_step(stored.ca_rotation_step);
     Ok(())
 }
