@@ -163,6 +163,35 @@ class TestByHand:
         assert "cannot lead" in refusal(follower, "transfer-leader", learner.name)
 
 
+class TestQuorum:
+    def test_no_change_of_the_voters_loses_it(self, cluster, key):
+        learner = cluster.add(4, {"cluster": {"learner": True}})
+        learner.configure()
+        learner.start().kill()
+        leader, (live, down) = cluster.await_leader(), cluster.followers
+        down.kill()
+        leader.lead()
+        for change in (("remove", live.name), ("promote", learner.name)):
+            said = refusal(live, *change)
+            assert "would lose its quorum" in said and down.name in said
+        assert serves(live, key) and serves(leader, key)
+        live.done("cluster", "remove", down.name)
+        assert down.name not in members(cluster)
+
+    def test_a_forced_removal_ends_when_the_others_are_back(self, cluster, key):
+        leader, (live, down) = cluster.await_leader(), cluster.followers
+        down.kill()
+        leader.lead()
+        said = live.run("cluster", "remove", "--force", live.name).stderr
+        assert "has begun" in said
+        down.start()
+        leader.lead()
+        # The removal has ended by itself, unless the leader has changed meanwhile.
+        leader.answer("cluster", "remove", live.name)
+        live.kill()
+        assert set(members(cluster)) == {leader.name, down.name} and serves(down, key)
+
+
 class TestAccounts:
     def test_are_created_through_any_node(self, cluster):
         made = [node.new_account() for node in cluster.nodes]

@@ -80,7 +80,13 @@ pub enum ClusterCommand {
     /// Promote a learner to voter.
     Promote(MemberArguments),
     /// Hand a member's audit trail to another, and remove it from the cluster.
-    Remove(MemberArguments),
+    Remove {
+        #[command(flatten)]
+        target: MemberArguments,
+        /// Go on even if the cluster loses its quorum, until the members that are down return.
+        #[arg(long)]
+        force: bool,
+    },
     /// Transfer leadership to the given member; without one, away from the node you ask.
     TransferLeader {
         #[command(flatten)]
@@ -161,8 +167,8 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             node.connect().await?.api().promote(request).await.into_message()?;
             Ok(())
         }
-        ClusterCommand::Remove(MemberArguments { node, member }) => {
-            member_removal::run(&node, &member).await
+        ClusterCommand::Remove { target: MemberArguments { node, member }, force } => {
+            member_removal::run(&node, &member, force).await
         }
         ClusterCommand::TransferLeader { node, member } => {
             let member = member.unwrap_or_default();
@@ -233,7 +239,7 @@ async fn init(
         &config,
         &place,
         &seals,
-        Arc::new(GrpcTransport::new(&config.cluster.seeds)),
+        Arc::new(GrpcTransport::new(&config.cluster.seeds, config.timings.clone())),
         None,
     );
     let server = setup.open_or_initialise().await?;

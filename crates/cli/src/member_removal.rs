@@ -18,11 +18,11 @@ const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 20;
 const ATTEMPTS: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-pub async fn run(node: &NodeArguments, member: &str) -> Result<()> {
+pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let mut trail = Source::Operator(node.connect().await?, String::new());
     let copied = take_step(&mut trail, member, HandOverStep::Copy).await;
     if copied.is_unknown {
-        return remove(node, member).await;
+        return remove(node, member, force).await;
     }
     // Even without an heir, this saves the member's counts and delivers its last records.
     let closed = take_step(&mut trail, member, HandOverStep::Close).await;
@@ -30,7 +30,7 @@ pub async fn run(node: &NodeArguments, member: &str) -> Result<()> {
         None => take_step(&mut trail, member, HandOverStep::Finish).await,
         failure => HandedOver { failure, ..closed },
     };
-    if let Err(error) = remove(node, member).await {
+    if let Err(error) = remove(node, member, force).await {
         take_step(&mut trail, member, HandOverStep::Cancel).await;
         return Err(error);
     }
@@ -47,8 +47,8 @@ pub async fn run(node: &NodeArguments, member: &str) -> Result<()> {
     Ok(())
 }
 
-async fn remove(node: &NodeArguments, member: &str) -> Result<()> {
-    let request = proto::RemoveRequest { region: String::new(), node: member.to_owned() };
+async fn remove(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
+    let request = proto::RemoveRequest { region: String::new(), node: member.to_owned(), force };
     node.connect().await?.api().remove(request).await.into_message()?;
     Ok(())
 }

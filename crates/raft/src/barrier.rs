@@ -7,8 +7,8 @@
 //!
 //! A round is one confirmation, shared by all requests that were waiting when it began.
 //!
-//! Openraft's own confirmation is an empty append, which a follower answers only once its log is on
-//! disk. A round instead asks the voters whether they have seen a higher vote, which needs no disk.
+//! Openraft's own confirmation is an empty append, which passes through Raft's task on both sides.
+//! A round instead asks the voters whether they have seen a higher vote, which they know at once.
 //! A leader that was replaced before the round began fails this check: every majority includes a
 //! voter that elected the successor. So a confirmed leader's commit index covers all that was
 //! acknowledged before the round, provided that an entry of the leader's own term is committed.

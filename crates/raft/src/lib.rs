@@ -54,6 +54,7 @@ mod pitfall_tests;
 mod proposal_queue;
 mod propose;
 mod proto_codec;
+mod quorum_check;
 mod quorum_loss;
 mod read_holds;
 mod removed_members;

@@ -22,6 +22,9 @@ const MAX_PROMOTION_LAG: u64 = 1000;
 /// A member counts as alive if it answered the leader within this time.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a forced removal waits for the missing voters. Its answer must arrive within the
+/// `CHANGE_TIMEOUT` of a member that has forwarded it.
+const FORCED_REMOVAL_TIMEOUT: Duration = Duration::from_secs(4);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for asking a member whether it is healthy enough to lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
@@ -76,8 +79,8 @@ impl Core {
                     standing => Ok(standing),
                 }
             }
-            MembershipChange::Promote(id) => self.promote(id).await,
-            MembershipChange::Remove(id) => self.remove(id).await,
+            MembershipChange::Promote(id) => self.promote_if_quorum_remains(id).await,
+            MembershipChange::Remove { id, force } => self.remove(id, force).await,
             MembershipChange::TransferLeader(to) => self.transfer_leadership_to(to).await,
         }
     }
@@ -137,6 +140,25 @@ impl Core {
         Ok(self.membership_status(id))
     }
 
+    /// Promotes a learner for an operator. Unlike one that asks for its vote itself, it may be down.
+    async fn promote_if_quorum_remains(
+        &self,
+        id: NodeId,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        let _lock = self.membership_change_lock.try_lock().map_err(|_| change_in_progress())?;
+        if self.membership_status(id) == MembershipStatus::Learner {
+            self.wait_at_barrier().await?;
+            let membership = self.membership();
+            let name = membership.membership().get_node(&id.0).map_or("", |member| &member.name);
+            let replaced = self.members_to_replace(id, name)?;
+            let mut voters = next_voters(&membership);
+            voters.retain(|voter| !replaced.contains(voter));
+            voters.insert(id.0);
+            self.ensure_quorum_of(&voters, "Start the members that are down first").await?;
+        }
+        self.promote(id).await
+    }
+
     /// Promotes a learner to voter. If a dead member has the same name, removes that member.
     async fn promote(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
@@ -174,7 +196,12 @@ impl Core {
         Ok(self.membership_status(id))
     }
 
-    async fn remove(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
+    async fn remove(
+        &self,
+        id: NodeId,
+        force: bool,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        let _lock = self.membership_change_lock.try_lock().map_err(|_| change_in_progress())?;
         let one = BTreeSet::from([id.0]);
         match self.membership_status(id) {
             MembershipStatus::Absent => return Err(not_a_member(id)),
@@ -187,10 +214,35 @@ impl Core {
                     "the leader cannot be removed: transfer the leadership first".into(),
                 );
             }
-            MembershipStatus::Voter => self.apply_change(ChangeMembers::RemoveVoters(one)).await?,
+            MembershipStatus::Voter => self.remove_voter(id, force).await?,
         }
         tracing::info!(node = %id, "removed a member");
         Ok(self.membership_status(id))
+    }
+
+    async fn remove_voter(&self, id: NodeId, force: bool) -> Result<(), MembershipChangeError> {
+        self.wait_at_barrier().await?;
+        let removed = BTreeSet::from([id.0]);
+        let remaining = &next_voters(&self.membership()) - &removed;
+        let advice = "Start or remove the members that are down first. With --force, the cluster \
+                      stops serving until they are back";
+        let quorum = self.ensure_quorum_of(&remaining, advice).await;
+        let removal = self.apply_change(ChangeMembers::RemoveVoters(removed));
+        match quorum {
+            Ok(()) => removal.await,
+            Err(MembershipChangeError::Refused(_)) if force => {
+                match timeout(FORCED_REMOVAL_TIMEOUT, removal).await {
+                    Ok(result) => result,
+                    Err(_) if next_voters(&self.membership()) == remaining => refused(format!(
+                        "the removal of node {id} has begun, and the cluster has no quorum now. \
+                         Start the members that are down. If `keystead cluster status` then still \
+                         lists the node, remove it again"
+                    )),
+                    Err(_) => Err(MembershipChangeError::NoLeader { leader: None }),
+                }
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the other members with this name. Fails if one of them is alive.
@@ -327,10 +379,21 @@ impl Core {
         }
     }
 
+    /// Waits until this leader has committed an entry of its own term, and a majority confirms it.
+    /// Before that, a membership of an earlier leader may still win against the one in this log.
+    async fn wait_at_barrier(&self) -> Result<(), MembershipChangeError> {
+        let view = self.view_rounds.wait_for_round(self.clock.monotonic() + CHANGE_TIMEOUT).await;
+        if view.is_ok() && self.is_leader() {
+            return Ok(());
+        }
+        Err(MembershipChangeError::NoLeader { leader: None })
+    }
+
     async fn apply_change(
         &self,
         change: ChangeMembers<u64, Member>,
     ) -> Result<(), MembershipChangeError> {
+        self.wait_at_barrier().await?;
         let membership = self.membership();
         let voters = next_voters(&membership);
         if voters.contains(&self.node_id.0) {
@@ -368,6 +431,10 @@ fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }
 
+fn change_in_progress() -> MembershipChangeError {
+    MembershipChangeError::Refused("another membership change is in progress; try again".into())
+}
+
 fn not_a_member(id: NodeId) -> MembershipChangeError {
     MembershipChangeError::Refused(format!("node {id} is no member of this cluster"))
 }
@@ -392,9 +459,10 @@ fn to_membership_change_error(
         ) => MembershipChangeError::NoLeader { leader: forward.leader_id.map(NodeId) },
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::InProgress(_),
-        )) => MembershipChangeError::Refused(
-            "another membership change is in progress; try again".into(),
-        ),
+        )) => change_in_progress(),
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::UncommittedLeaderLog(_),
+        )) => MembershipChangeError::NoLeader { leader: None },
         RaftError::APIError(error) => MembershipChangeError::Refused(error.to_string()),
         RaftError::Fatal(_) => MembershipChangeError::NoLeader { leader: None },
     }

@@ -175,6 +175,7 @@ impl Node {
                 settled_leadership: SettledLeadership::default(),
                 proposals,
                 propose_timeout: options.propose_timeout,
+                membership_change_lock: tokio::sync::Mutex::default(),
                 stopping: AtomicBool::new(false),
                 was_reached: AtomicBool::new(false),
                 acked_indexes: AckTable::load(Arc::clone(&store))?,

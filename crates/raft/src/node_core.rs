@@ -74,6 +74,8 @@ pub(crate) struct Core {
     pub(crate) settled_leadership: SettledLeadership,
     pub(crate) proposals: ProposalQueue,
     pub(crate) propose_timeout: Duration,
+    /// Held from the check of an operator's membership change until its end.
+    pub(crate) membership_change_lock: tokio::sync::Mutex<()>,
     pub(crate) stopping: AtomicBool,
     /// Whether a leader's entries or heartbeats have arrived since the start.
     pub(crate) was_reached: AtomicBool,

@@ -48,7 +48,11 @@ pub enum MembershipChange {
     /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
     CheckMembership(NodeId),
     Promote(NodeId),
-    Remove(NodeId),
+    Remove {
+        id: NodeId,
+        /// Whether to go on although too few of the remaining voters answer for a quorum.
+        force: bool,
+    },
     /// Transfers leadership to the given node or, with `None`, to the voter with the longest log.
     TransferLeader(Option<NodeId>),
 }

@@ -1,6 +1,7 @@
 //! A host's simulated disk: synced data survives a crash, and syncs take time.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -18,14 +19,28 @@ const MAX_SYNC_DELAY: Duration = Duration::from_millis(8);
 pub(super) struct Disk {
     store: Arc<SimStore>,
     sync_waiters: mpsc::UnboundedSender<SyncCallback>,
+    /// The milliseconds that each sync takes besides its random delay.
+    #[cfg(test)]
+    extra_sync_ms: Arc<AtomicU64>,
 }
 
 impl Disk {
     pub(super) fn new(store: SimStore, rng: Rng) -> Self {
         let store = Arc::new(store);
         let (sync_waiters, arrivals) = mpsc::unbounded_channel();
-        tokio::spawn(serve_syncs(Arc::clone(&store), arrivals, rng));
-        Self { store, sync_waiters }
+        let extra_sync_ms = Arc::default();
+        tokio::spawn(serve_syncs(Arc::clone(&store), arrivals, Arc::clone(&extra_sync_ms), rng));
+        Self {
+            store,
+            sync_waiters,
+            #[cfg(test)]
+            extra_sync_ms,
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn set_extra_sync_ms(&self, milliseconds: u64) {
+        self.extra_sync_ms.store(milliseconds, Ordering::Relaxed);
     }
 
     /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
@@ -51,6 +66,7 @@ impl Disk {
 async fn serve_syncs(
     store: Arc<SimStore>,
     mut arrivals: mpsc::UnboundedReceiver<SyncCallback>,
+    extra_sync_ms: Arc<AtomicU64>,
     rng: Rng,
 ) {
     let mut rng = rng;
@@ -59,7 +75,8 @@ async fn serve_syncs(
         while let Ok(next) = arrivals.try_recv() {
             sync_waiters.push(next);
         }
-        sleep(MAX_SYNC_DELAY.mul_f64(rng.f64().powi(3))).await;
+        let extra = Duration::from_millis(extra_sync_ms.load(Ordering::Relaxed));
+        sleep(extra + MAX_SYNC_DELAY.mul_f64(rng.f64().powi(3))).await;
         let failure = store.sync().err().map(|error| (error.kind(), error.to_string()));
         for done in sync_waiters {
             done(match &failure {

@@ -211,7 +211,9 @@ async fn add_and_remove_member(world: &World, duration: Duration) {
     world.increment_counter("guests with a vote");
     world.trace_event(format!("guest {id} has a vote"));
     sleep(duration).await;
-    if change_membership(world, MembershipChange::Remove(id), MembershipStatus::Absent).await {
+    // With force, the removal also begins while members are down, which is the harder case.
+    let removal = MembershipChange::Remove { id, force: true };
+    if change_membership(world, removal, MembershipStatus::Absent).await {
         world.increment_counter("guests removed");
         world.trace_event(format!("guest {id} is removed"));
         world.hosts[TEMPORARY_HOST].lose_disk();

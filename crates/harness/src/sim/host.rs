@@ -116,6 +116,12 @@ impl Host {
         let _ = self.lock().disk.sync();
     }
 
+    /// Slows each sync down, until the next crash.
+    #[cfg(test)]
+    pub(super) fn set_extra_sync_ms(&self, milliseconds: u64) {
+        self.lock().disk.set_extra_sync_ms(milliseconds);
+    }
+
     pub(super) fn running_node(&self) -> Option<RunningNode> {
         self.lock().running.as_ref().map(|(running, _)| running.clone())
     }

@@ -28,6 +28,8 @@ mod network;
 #[cfg(test)]
 mod partial_partition;
 mod run;
+#[cfg(test)]
+mod slow_disks;
 mod transport;
 mod world;
 

@@ -290,6 +290,7 @@ pub(super) fn decode_propose_response(
 
 pub(super) fn encode_change_request(change: MembershipChange) -> proto::ChangeRequest {
     use proto::change_request::Change as Wire;
+    let force = matches!(change, MembershipChange::Remove { force: true, .. });
     let change = match change {
         MembershipChange::Enrol {
             id,
@@ -299,12 +300,12 @@ pub(super) fn encode_change_request(change: MembershipChange) -> proto::ChangeRe
         } => Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning }),
         MembershipChange::CheckMembership(id) => Wire::Stay(id.0),
         MembershipChange::Promote(id) => Wire::Promote(id.0),
-        MembershipChange::Remove(id) => Wire::Remove(id.0),
+        MembershipChange::Remove { id, .. } => Wire::Remove(id.0),
         MembershipChange::TransferLeader(to) => {
             Wire::Transfer(proto::TransferLeadership { to: to.map(|to| to.0) })
         }
     };
-    proto::ChangeRequest { change: Some(change) }
+    proto::ChangeRequest { change: Some(change), force }
 }
 
 pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result<MembershipChange> {
@@ -316,7 +317,7 @@ pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result
         }
         Wire::Stay(id) => MembershipChange::CheckMembership(NodeId(id)),
         Wire::Promote(id) => MembershipChange::Promote(NodeId(id)),
-        Wire::Remove(id) => MembershipChange::Remove(NodeId(id)),
+        Wire::Remove(id) => MembershipChange::Remove { id: NodeId(id), force: request.force },
         Wire::Transfer(transfer) => MembershipChange::TransferLeader(transfer.to.map(NodeId)),
     })
 }

@@ -99,16 +99,17 @@ impl Admin for AdminService {
         request: Request<proto::RemoveRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         let input = request.get_ref();
-        let call = self
-            .call(&request, "Remove", &input.region)
-            .with("node", &input.node)
-            .announce()
-            .await?;
+        let call = self.call(&request, "Remove", &input.region).with("node", &input.node);
+        let call = if input.force { call.with_flag("force", true) } else { call };
+        let call = call.announce().await?;
         let changing = async {
             let region = self.region(&input.region)?;
             members::change_membership(
                 region,
-                MembershipChange::Remove(members::find(region, &input.node)?),
+                MembershipChange::Remove {
+                    id: members::find(region, &input.node)?,
+                    force: input.force,
+                },
             )
             .await
         };
