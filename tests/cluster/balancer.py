@@ -38,9 +38,9 @@ class Balancer(threading.Thread):
         self.is_open.set()
         with contextlib.suppress(asyncio.CancelledError):
             self.loop.run_until_complete(self.checking)
-        for task in asyncio.all_tasks(self.loop):
+        for task in (tasks := asyncio.all_tasks(self.loop)):
             task.cancel()
-        self.loop.run_until_complete(asyncio.sleep(0))
+        self.loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
 
     async def _check(self):
         while True:
@@ -57,11 +57,15 @@ class Balancer(threading.Thread):
         first = next(self.turns)
         for turn in range(len(ready)):
             node = ready[(first + turn) % len(ready)]
-            with contextlib.suppress(OSError, asyncio.CancelledError):
+            try:
                 there, back = await asyncio.open_connection("127.0.0.1", node.ports["clients"])
                 ways = (pass_on(reader, back), pass_on(there, writer))
                 await asyncio.gather(*ways)
                 return
+            except OSError:
+                continue
+            except asyncio.CancelledError:
+                break
         writer.close()
 
 
