@@ -2,6 +2,7 @@
 
 # On a busy machine, an election can get in the way of a transfer.
 TRANSFER_ATTEMPTS = 3
+REPEATED = "transfer that had to be repeated"
 
 
 def move_between_versions(cluster):
@@ -41,5 +42,5 @@ def transfer(leader, successor):
         if done.returncode == 0 and elected is successor and elected.status()["Term"] == term + 1:
             yield f"transfer, {direction}"
             return
-        yield f"transfer that had to be repeated, {direction}"
+        yield REPEATED
     raise AssertionError(f"no transfer from {direction}: {done.stderr}\n{cluster.describe()}")

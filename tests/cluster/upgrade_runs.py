@@ -5,7 +5,7 @@
 `full` upgrades three nodes one by one; `half` upgrades two and puts them back. While the versions
 are mixed, the leadership moves between them in both directions: see leader_changes.py. Callers use
 the AWS SDK with its usual retries behind a load balancer. Prints figures for each release, or for
-those named, and ends with status 1 if a call failed or anything was lost.
+those named, and ends with status 1 if a call failed, anything was lost, or transfers do not work.
 """
 
 import random
@@ -17,7 +17,7 @@ from collections import Counter
 from balancer import Balancer
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-from leader_changes import move_between_versions
+from leader_changes import REPEATED, move_between_versions
 from node import ACCOUNT, eventually, new_client
 from releases import CLUSTER_VERSION, RELEASES
 from sealing import unformed
@@ -157,6 +157,10 @@ def repeat(release, kind, number):
     print(f"figures: {number} {what}: {calls.total()} calls, {len(failures)} failed", flush=True)
     for change, count in sorted(changes.items()):
         print(f"  {change}: {count}", flush=True)
+    # An ordinary election picks the target every other time, so repeats can hide a broken transfer.
+    if changes[REPEATED] > number:
+        print("too many transfers had to be repeated", file=sys.stderr)
+        return True
     return bool(failures)
 
 
