@@ -39,7 +39,7 @@ pub fn install(json: bool) {
 /// Shows a warning in the log if this process has one, and otherwise as a line of text.
 pub fn show_warning(text: &str) {
     match WRITER_GUARD.lock().is_ok_and(|guard| guard.is_some()) {
-        true => tracing::warn!("{text}"),
+        true => tracing::warn!(reason = text, "a setting of the AWS client is not used"),
         false => crate::secret::warn([text]),
     }
 }
