@@ -290,16 +290,17 @@ def old_session_names(server, *policies):
 
 def test_a_key_for_the_old_session_name_is_reported_and_an_option_keeps_it(world, tmp_path):
     kms, sessions = world.server.client(), f"arn:aws:sts::{ACCOUNT}:assumed-role/people"
-    old, other = f"{sessions}/keystead", f"{sessions}/keystead-2"
+    old, other = f"{sessions}/keystead", f"{sessions}/job-1"
     document = policy(
         {"Principal": {"AWS": ACCOUNT}, "NotAction": "kms:DescribeKey", "Resource": "*"},
-        {"Principal": {"AWS": [old, other]}, "Action": "kms:DescribeKey", "Resource": "*"},
+        {"Principal": {"AWS": old}, "Action": "kms:DescribeKey", "Resource": "*"},
+        {"Effect": "Deny", "NotPrincipal": {"AWS": [other]}, "Action": "kms:Sign", "Resource": "*"},
     )
     key = kms.create_key(Policy=document)["KeyMetadata"]["Arn"]
     grant = kms.create_grant(KeyId=key, GranteePrincipal=old, Operations=["Decrypt"])["GrantId"]
-    expected = {(key, "Principal", old), (key, f"Grant {grant}", old)}
+    expected = {(key, "Principal", old), (key, "NotPrincipal", other), (key, f"Grant {grant}", old)}
     assert old_session_names(world.server, key) == expected
-    assert key in world.server.run("report").stdout.partition("--session-name keystead")[2]
+    assert key in world.server.run("report").stdout.partition("name OIDC sessions")[2]
 
     describe = [binary(), "key", "describe", key, "--profile=keystead"]
     variables = world.environment(tmp_path) | {"AWS_ENDPOINT_URL": world.server.endpoint}
@@ -309,22 +310,25 @@ def test_a_key_for_the_old_session_name_is_reported_and_an_option_keeps_it(world
         assert subprocess.run(describe, env=variables, capture_output=True).returncode == status
 
 
-def test_conditions_on_the_old_session_name_are_reported(world):
+def test_conditions_on_the_names_of_oidc_sessions_are_reported(world):
     iam = world.server.client("iam")
-    names = {"StringLike": {"sts:RoleSessionName": ["keyst*", "*", "ada"]}}
+    names = {"StringLike": {"sts:RoleSessionName": ["job-*", "*"]}}
     trust = policy({"Principal": {"AWS": ACCOUNT}, "Action": "sts:AssumeRole", "Condition": names})
-    role = iam.create_role(RoleName="keystead", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    plain = iam.create_role(RoleName="plain", AssumeRolePolicyDocument=trust)["Role"]
+    trust = iam.get_role(RoleName="people")["Role"]["AssumeRolePolicyDocument"]
+    trust["Statement"]["Condition"] |= names
+    role = iam.create_role(RoleName="jobs", AssumeRolePolicyDocument=json.dumps(trust))["Role"]
+    reported = ["*:keystead", f"{role['RoleId']}:ada", f"{role['RoleId'][:8]}*keystead"]
     tests = {
-        "aws:userid": ["*:keystead", "*:ada"],
-        "kms:GranteePrincipal": role,
+        "aws:userid": [*reported, f"{role['RoleId']}:*", f"{plain['RoleId']}:ada"],
+        "kms:GranteePrincipal": role["Arn"],
         "aws:PrincipalTag/team": "keystead",
     }
     rights = policy({"Action": "kms:*", "Resource": "*", "Condition": {"StringLike": tests}})
     managed = iam.create_policy(PolicyName="old", PolicyDocument=rights)["Policy"]["Arn"]
-    iam.put_role_policy(RoleName="keystead", PolicyName="own", PolicyDocument=rights)
-    inline = f"{ACCOUNT}:role/keystead/own"
-    assert old_session_names(world.server, role, managed, inline) == {
-        (role, "sts:rolesessionname", "keyst*"),
-        (managed, "aws:userid", "*:keystead"),
-        (inline, "aws:userid", "*:keystead"),
+    iam.put_role_policy(RoleName="jobs", PolicyName="own", PolicyDocument=rights)
+    inline = f"{ACCOUNT}:role/jobs/own"
+    assert old_session_names(world.server, role["Arn"], plain["Arn"], managed, inline) == {
+        (role["Arn"], "sts:rolesessionname", "job-*"),
+        *((name, "aws:userid", value) for name in (managed, inline) for value in reported),
     }

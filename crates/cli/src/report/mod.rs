@@ -131,7 +131,7 @@ fn tested_claim_row(claim: &proto::TestedClaim) -> Value {
 }
 
 const SESSIONS_HEADING: &str =
-    "Policies and grants that apply to `keystead login` only with `--session-name keystead`";
+    "Policies and grants that name OIDC sessions, whose names may have changed since 0.3.0";
 
 fn old_session_row(found: &proto::OldSessionName) -> Value {
     json!({ "Policy": found.policy, "Element": found.element, "Value": found.value })

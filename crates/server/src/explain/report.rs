@@ -21,15 +21,17 @@ impl Explainer<'_> {
     /// Builds the report. Access keys older than `older_than_ms` count as old.
     pub(crate) fn report(&self, older_than_ms: u64) -> proto::ReportResponse {
         let now = UnixMillis(clock::now().0.max(self.view.clock().0));
-        let mut report =
-            proto::ReportResponse { index: self.view.applied_index(), ..Default::default() };
+        let mut report = proto::ReportResponse {
+            index: self.view.applied_index(),
+            old_session_names: self.old_session_names(),
+            ..Default::default()
+        };
         let analysis = self.analysis();
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
             report.open_keys.extend(keys.flat_map(|key| self.public_statements(&analysis, key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
             report.tested_claims.extend(self.tested_claims(account.id));
-            report.old_session_names.extend(self.old_session_names(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
             old.extend(found.iter().filter(|key| key.age_ms > older_than_ms).cloned());
