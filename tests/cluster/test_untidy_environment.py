@@ -8,7 +8,7 @@ import subprocess
 import pytest
 import urllib3
 from link import Link
-from node import binary, eventually
+from node import ACCOUNT, binary, eventually
 from releases import RELEASES
 from untidy import Machine, Shell, at_default_address
 
@@ -46,6 +46,8 @@ ROLE_AT_AWS = "role_arn = arn:aws:iam::123456789012:role/admin\nsource_profile =
 OLD_KEY = "[company]\naws_access_key_id = AKIAIOSFODNN7EXAMPLE\naws_secret_access_key = old\n"
 NOT_UTF8 = "# geändert\n"
 WORK = {"config": f"[profile work]\n{STORE}\n{OTHER_REGION}", "AWS_PROFILE": "work"}
+NAMED, NEAR_IN_FILE = {"AWS_PROFILE": "default"}, {"credentials": profile_of("near")}
+CLOSED = "endpoint_url = {closed}"
 # By the release for which the scripts were written.
 ENVIRONMENTS = {
     "0.3.0": {
@@ -57,6 +59,8 @@ ENVIRONMENTS = {
         "store that is off": default("endpoint_url = {closed}") | key_of("near"),
         "malformed endpoint": default("endpoint_url = <your URL>") | key_of("near"),
         "AWS_PROFILE of another tool": WORK | key_of("near"),
+        "named store": default(STORE, OTHER_REGION) | NEAR_IN_FILE | NAMED,
+        "other JSON service": default("endpoint_url = {json_service}") | key_of("near"),
         "other Region": default(OTHER_REGION) | variables_of("near"),
         "Region with a comment": default("region = eu-west-1 # a/b, c") | variables_of("near"),
         "company's CA": default(STORE, COMPANY_CA) | variables_of("tls"),
@@ -141,9 +145,8 @@ def test_what_works_with_a_release_works_alike(machine, tmp_path, version, envir
         (STORE, "does not answer as a KMS", "not with AWS JSON"),
         (OTHER_REGION, "refuses the Region eu-west-1", "The Region is eu-west-1"),
         (ROLE_AT_AWS, "role of profile default is not used", "there is no [company]"),
-        (NOT_UTF8, "is not UTF-8", "is not UTF-8"),
     ],
-    ids=["endpoint", "Region", "role", "file"],
+    ids=["endpoint", "Region", "role"],
 )
 def test_a_warning_becomes_an_error_with_the_option(machine, tmp_path, line, warning, error):
     shell = Shell(machine, tmp_path, **default(line), credentials=profile_of("near"))
@@ -151,6 +154,89 @@ def test_a_warning_becomes_an_error_with_the_option(machine, tmp_path, line, war
     assert (done.returncode, done.stderr.decode().count(warning)) == (0, 1), done.stderr
     done = shell.run(binary(), "key list --profile default")
     assert done.returncode != 0 and error in done.stderr.decode()
+
+
+def role_in(account, *lines):
+    role = default(f"role_arn = arn:aws:iam::{account}:role/job", *lines)
+    return role | {"credentials": OLD_KEY + profile_of("near")}
+
+
+OWN_SOURCE, OTHER_SOURCE = "source_profile = default", "source_profile = company"
+NEAR, FOREIGN = "endpoint_url = {near}", "123456789012"
+# In each of these, a fallback would succeed. The text is a part of the error.
+FAILURES = {
+    "denied role": (role_in(FOREIGN, OWN_SOURCE), "AccessDenied"),
+    "role in another Region": (role_in(ACCOUNT, OWN_SOURCE, OTHER_REGION), "AccessDenied"),
+    "invalid role": (role_in(FOREIGN, OWN_SOURCE, "duration_seconds = 1"), "ValidationError"),
+    "role of this account": (role_in(ACCOUNT, OTHER_SOURCE), "InvalidClientTokenId"),
+    "role at this endpoint": (role_in(FOREIGN, OTHER_SOURCE, NEAR), "InvalidClientTokenId"),
+    "expired token": (
+        role_in(ACCOUNT, "web_identity_token_file = {folder}/expired-token"),
+        "ExpiredToken",
+    ),
+    "STS is off": (
+        role_in(FOREIGN, OTHER_SOURCE) | {"AWS_ENDPOINT_URL_STS": "{closed}"},
+        "connect to",
+    ),
+    "cluster is off": (default(CLOSED) | NEAR_IN_FILE, "connect to"),
+    "named cluster is off": (default(CLOSED) | NAMED | key_of("near"), "connect to"),
+    "cluster is busy": (default("endpoint_url = {busy}") | key_of("near"), "status 503"),
+    "wrong CA": (default("endpoint_url = {tls}", COMPANY_CA) | key_of("near"), "TLS handshake"),
+    "endpoint for KMS": (
+        default("services = s", "[services s]", "kms =", f"  {STORE}") | key_of("near"),
+        "does not answer as a KMS",
+    ),
+    "named and unreadable": ({"AWS_CONFIG_FILE": "{folder}"} | NAMED | NEAR_IN_FILE, "directory"),
+    "Region of the endpoint": (default(NEAR, OTHER_REGION) | key_of("near"), "Region is eu-west-1"),
+    "named Region": ({"config": profile_of("near") + OTHER_REGION} | NAMED, "Region is eu-west-1"),
+}
+
+
+@pytest.mark.parametrize("name", FAILURES)
+def test_a_setting_that_may_be_for_keystead_is_not_skipped(machine, tmp_path, name):
+    environment, error = FAILURES[name]
+    done = Shell(machine, tmp_path, **environment).run(binary(), "key list")
+    assert done.returncode != 0 and error in done.stderr.decode(), done.stderr
+
+
+def test_a_comment_in_latin_1_hides_no_setting(machine, tmp_path):
+    profile = default(NOT_UTF8, "endpoint_url = {tls}")
+    done = Shell(machine, tmp_path, **profile, **key_of("tls")).run(binary(), "key list")
+    assert (done.returncode, done.stderr) == (0, b"")
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("key encrypt alias/app", b"use the default address"),
+        ("credentials --role-arn {role} --token-file {folder}/token", b"with --endpoint"),
+        ("login --role-arn {role} --issuer {closed} --client-id cli", b"with --endpoint"),
+    ],
+    ids=["encrypt", "credentials", "login"],
+)
+def test_a_store_at_both_addresses_gets_no_secret(machine, tmp_path, default_address, line, error):
+    default_address.target = machine.store.server_address
+    machine.store.requests.clear()
+    shell = Shell(machine, tmp_path, config=profile_of("near") + STORE, **NAMED)
+    done = shell.run(binary(), line, PLAINTEXT)
+    assert done.returncode == 1 and error in done.stderr, done.stderr
+    assert {body for _, body in machine.store.requests} == {b'{"Limit":1}'}
+
+
+def test_an_unknown_key_is_not_tried_in_another_region(machine, tmp_path, default_address):
+    default_address.target, default_address.kept = ("127.0.0.1", machine.nodes["far"].port), []
+    shell = Shell(machine, tmp_path, **default(OTHER_REGION), **key_of("near"))
+    assert b"UnrecognizedClientException" in shell.run(binary(), "key list").stderr
+    assert len(default_address.kept) == 1
+
+
+def test_decrypt_looks_for_replicas_in_the_clusters_region(machine, tmp_path, default_address):
+    key = machine.nodes["near"].client().create_key(MultiRegion=True)["KeyMetadata"]["Arn"]
+    shell = Shell(machine, tmp_path, **default(OTHER_REGION), **key_of("near"))
+    encrypted = shell.run(binary(), f"encrypt --key {key}", PLAINTEXT).stdout
+    default_address.kept = []
+    assert shell.run(binary(), "decrypt", encrypted).stdout == PLAINTEXT
+    assert not any(b"arn:aws:kms:eu-west-1" in sent for sent, _ in default_address.kept)
 
 
 def test_only_the_profiles_cas_count_for_its_own_endpoint(machine, tmp_path):
@@ -166,7 +252,8 @@ def test_migrate_reads_the_source_in_the_region_of_the_cluster(machine, tmp_path
     assert b" in us-east-1, to the account" in done.stdout, done.stderr
 
 
-def test_a_gateway_finds_a_cluster_that_starts_later(machine, tmp_path, default_address):
+@pytest.mark.parametrize("falls_back", [False, True])
+def test_a_gateway_finds_a_cluster_that_starts_later(machine, tmp_path, falls_back):
     node = machine.nodes["near"]
     key = node.client().create_key(KeySpec="HMAC_256", KeyUsage="GENERATE_VERIFY_MAC")
     key_id, keys_of_aws = key["KeyMetadata"]["KeyId"], tmp_path / "xks"
@@ -175,13 +262,20 @@ def test_a_gateway_finds_a_cluster_that_starts_later(machine, tmp_path, default_
     command += ["--key", key_id, "--health-key", key_id]
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(contextlib.closing(Link(f"127.0.0.1:{node.port}")))
-        cluster.cut()
-        default_address.cut()
-        profile = default(f"endpoint_url = http://{cluster.address}", OTHER_REGION)
+        target, cluster.target = cluster.target, machine.store.server_address
+        cluster.is_cut, cluster.kept = not falls_back, []
+        profile = default(f"endpoint_url = http://{cluster.address}")
         variables = Shell(machine, tmp_path, **profile, **key_of("near")).variables
         gateway = subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True)
         stack.enter_context(gateway)
         stack.callback(gateway.terminate)
         url = f"http://{gateway.stdout.readline().split()[-1]}/readyz"
+        assert urllib3.request("GET", url).status == (200 if falls_back else 503)
+        cluster.target = target
         cluster.heal()
-        eventually(lambda: urllib3.request("GET", url).status == 200, 20, lambda: "not ready")
+
+        def uses_the_cluster():
+            is_ready = urllib3.request("GET", url).status == 200
+            return is_ready and any(key_id.encode() in sent for sent, _ in cluster.kept)
+
+        eventually(uses_the_cluster, 30, lambda: "the gateway does not call the profile's cluster")

@@ -21,14 +21,14 @@ ADMINISTRATOR = "arn:aws:iam::aws:policy/AdministratorAccess"
 
 
 class Store(http.server.ThreadingHTTPServer):
-    """Refuses every request as an S3 store does, and keeps its headers and its body."""
+    """Refuses every request alike, by default as an S3 store does. Keeps its headers and body."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
             self.server.requests.append((self.headers, body))
-            answer = b"<Error><Code>AccessDenied</Code></Error>"
-            self.send_response(403)
+            status, answer = self.server.answer
+            self.send_response(status)
             self.send_header("Content-Length", str(len(answer)))
             self.end_headers()
             self.wfile.write(answer)
@@ -36,8 +36,9 @@ class Store(http.server.ThreadingHTTPServer):
         def log_message(self, *_):
             pass
 
-    def __init__(self):
+    def __init__(self, status=403, answer=b"<Error><Code>AccessDenied</Code></Error>"):
         super().__init__(("127.0.0.1", 0), self.Handler)
+        self.answer = status, answer
         self.requests, self.url = [], f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -87,6 +88,7 @@ class Machine:
             "company.pem": Authority("company").pem.decode(),
             "jwks.json": ISSUER.jwks(),
             "token": ISSUER.token(aud="cli"),
+            "expired-token": ISSUER.token(aud="cli", iat=1_000, exp=2_000),
             "named-token": ISSUER.token(aud="cli", role_session_name="ada"),
             "badly-named-token": ISSUER.token(aud="cli", role_session_name="Ada L."),
         }
@@ -101,6 +103,9 @@ class Machine:
         self.store = stack.enter_context(contextlib.closing(Store()))
         self.values = {"folder": folder, "store": self.store.url}
         self.values["closed"] = f"http://127.0.0.1:{ports.take(1)[0]}"
+        unsigned = b'{"__type":"MissingAuthenticationTokenException"}'
+        for name, answer in {"busy": (503, b""), "json_service": (400, unsigned)}.items():
+            self.values[name] = stack.enter_context(contextlib.closing(Store(*answer))).url
         self.nodes = {}
         for name, own in settings.items():
             node = self.nodes[name] = stack.enter_context(serving(folder / name, own))

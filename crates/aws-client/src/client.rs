@@ -48,6 +48,14 @@ impl Client {
         self.region.name()
     }
 
+    /// Makes [`Self::region`] certain, if necessary with a call that needs no permission.
+    pub async fn settle_region(&self) {
+        if matches!(self.region, SigningRegion::Tentative { .. }) {
+            // After a failure the Region stays. Calls in the Region of a key's ARN may still work.
+            let _ = self.account().await;
+        }
+    }
+
     /// Overrides the Region that requests are signed for, unless `region` is `None`.
     #[must_use]
     pub fn with_region(self, region: Option<&str>) -> Self {

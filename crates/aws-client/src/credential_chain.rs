@@ -2,50 +2,56 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use http::Uri;
+use keystead_types::{AccountId, Arn};
 
 use crate::client::Client;
 use crate::credentials::Credentials;
-use crate::endpoints::{self, DEFAULT_ENDPOINT};
-use crate::settings::{self, parse_endpoint};
+use crate::endpoints::{self, KmsEndpoint};
+use crate::settings;
 use crate::shared_files::{
     Section, SharedFiles, config_path, credentials_path, read_if_present, variable,
 };
 use crate::signing_region::SigningRegion;
 use crate::sts::{self, DEFAULT_SESSION_NAME, RoleToAssume};
-use crate::transport::{error_code, is_of_aws, may_be_done};
+use crate::transport::{error_code, is_endpoint_of_profile, is_of_aws};
 use crate::warning::warn;
 
 /// The settings of profiles that only AWS can serve.
 const AWS_SIGN_INS: [&str; 3] = ["sso_session", "sso_start_url", "login_session"];
-/// The errors of STS that say nothing about the role.
-const TEMPORARY_ERRORS: [&str; 4] =
-    ["IDPCommunicationError", "InternalFailure", "ServiceUnavailable", "Throttling"];
 const EXPORT_ADVICE: &str =
     "use a profile with `credential_process = aws configure export-credentials --profile NAME`";
+
+/// A profile has no source of credentials that Keystead can use.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct NoSource(String);
 
 impl Client {
     /// Creates a client by the options, the variables and the profile of this process.
     pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
-        let endpoint = match endpoint {
-            Some(url) => parse_endpoint(url)?,
-            None => {
-                endpoints::of_service("kms").await?.unwrap_or(Uri::from_static(DEFAULT_ENDPOINT))
-            }
-        };
-        let region = SigningRegion::from_environment()?;
+        Self::from_environment_at(&endpoints::of_kms(endpoint).await?).await
+    }
+
+    /// Like [`Self::from_environment`], for an endpoint that was found before.
+    pub async fn from_environment_at(endpoint: &KmsEndpoint) -> Result<Self> {
+        let region = SigningRegion::from_environment(endpoint.origin)?;
+        let endpoint = endpoint.url.clone();
         // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
         let use_variables = settings::profile_option().is_none();
         if use_variables && let Some(credentials) = Credentials::from_variables()? {
             return Ok(Self::in_region(endpoint, region, credentials));
         }
-        let sts = endpoints::of_separate_sts().await?.or_else(|| Some(endpoint.clone()));
-        let chain =
-            CredentialChain { files: settings::shared_files()?, sts, region: region.name() };
+        let sts = Sts::OfEnvironment { kms: endpoint.clone() };
+        let chain = CredentialChain { files: settings::shared_files()?, sts, region: &region };
         let name = settings::profile_name();
         let credentials = match Box::pin(chain.find(&name, use_variables)).await {
-            Err(error) if !settings::is_profile_chosen() && !is_temporary(&error) => {
+            Err(error)
+                if !settings::is_profile_chosen()
+                    && is_source_foreign(&error)
+                    && !is_endpoint_of_profile(&endpoint)? =>
+            {
                 Box::pin(chain.find_without_role(&name, error)).await?
             }
             found => found?,
@@ -55,17 +61,28 @@ impl Client {
 
     /// Creates a client with the credentials of a profile, whatever the environment says.
     pub async fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
-        let sts = Some(endpoint.clone()).filter(|endpoint| !is_of_aws(endpoint));
-        let chain = CredentialChain { files: SharedFiles::read_available(), sts, region };
+        let sts = if is_of_aws(&endpoint) { Sts::OfAws } else { Sts::At(endpoint.clone()) };
+        let fixed = SigningRegion::Fixed(region.to_owned());
+        let chain = CredentialChain { files: SharedFiles::read_available(), sts, region: &fixed };
         Ok(Self::new(endpoint, region, chain.find(profile, false).await?))
     }
 }
 
 struct CredentialChain<'a> {
     files: SharedFiles,
-    /// Where roles are assumed. `None` stands for AWS's STS, which is never called.
-    sts: Option<Uri>,
-    region: &'a str,
+    sts: Sts,
+    region: &'a SigningRegion,
+}
+
+/// Where roles are assumed.
+enum Sts {
+    At(Uri),
+    /// It is looked up only for a role, so that its outage does not stop the users of access keys.
+    OfEnvironment {
+        kms: Uri,
+    },
+    /// AWS's STS is never called.
+    OfAws,
 }
 
 impl CredentialChain<'_> {
@@ -80,7 +97,7 @@ impl CredentialChain<'_> {
             if gives_key || is_web_identity || profile.get("role_arn").is_none() {
                 let use_variables = use_variables && roles.is_empty();
                 let found = self.own_credentials(&name, &profile, use_variables).await?;
-                break found.ok_or_else(|| self.missing_error(&name))?;
+                break found.ok_or_else(|| NoSource(self.explain_missing(&name)))?;
             }
             let is_new = roles.iter().all(|(seen, _)| *seen != name);
             ensure!(is_new, "source_profile leads back to profile {name}");
@@ -100,19 +117,27 @@ impl CredentialChain<'_> {
         Ok(credentials)
     }
 
-    /// The role of a profile that nobody chose may be a role at AWS. After it has failed with
-    /// `error`, this returns the web identity of the variables or the key of the credentials file.
+    /// After the profile's role has failed with `error`, returns the web identity of the variables
+    /// or the key of the credentials file, but only if the role belongs to another account.
     async fn find_without_role(&self, name: &str, error: anyhow::Error) -> Result<Credentials> {
-        let has_role = self.files.profile(name).is_some_and(|it| it.get("role_arn").is_some());
-        let has_key =
-            self.files.in_credentials(name).is_some_and(|it| it.get("aws_access_key_id").is_some());
-        let has_token =
-            variable("AWS_ROLE_ARN").and(variable("AWS_WEB_IDENTITY_TOKEN_FILE")).is_some();
-        if !(has_role && (has_key || has_token)) {
+        let profile = self.files.profile(name).unwrap_or_default();
+        let role = profile.get("role_arn").and_then(Arn::parse);
+        let Some(account) = role.and_then(|arn| arn.account.parse::<AccountId>().ok()) else {
+            return Err(error);
+        };
+        if !self.files.has_key_in_credentials(name) && !settings::has_credentials_in_variables() {
+            return Err(error);
+        }
+        let Some(own) = self.own_credentials(name, &Section::default(), true).await? else {
+            return Err(error);
+        };
+        let client = Client::in_region(self.sts().await?, self.region.clone(), own.clone());
+        if client.account().await.with_context(|| format!("profile {name}"))? == account.to_string()
+        {
             return Err(error);
         }
         warn(&format!("the role of profile {name} is not used: {error:#}"));
-        self.own_credentials(name, &Section::default(), true).await?.ok_or(error)
+        Ok(own)
     }
 
     async fn own_credentials(
@@ -127,7 +152,7 @@ impl CredentialChain<'_> {
         };
         if let Some((role_arn, file)) = setting("role_arn").zip(setting("web_identity_token_file"))
         {
-            let (endpoint, session_name) = (self.sts()?, setting("role_session_name"));
+            let (endpoint, session_name) = (self.sts().await?, setting("role_session_name"));
             let role = RoleToAssume { role_arn, endpoint, session_name, duration_seconds: None };
             let found = role.assume_with_token_file(Path::new(&file)).await?;
             return Credentials::from_json(&found).map(Some);
@@ -146,8 +171,11 @@ impl CredentialChain<'_> {
     }
 
     async fn assume_role(&self, source: Credentials, role: &Section) -> Result<Credentials> {
-        let client = Client::new(self.sts()?, self.region, source);
-        ensure!(role.get("mfa_serial").is_none(), "it has mfa_serial, and Keystead has no MFA");
+        let client = Client::in_region(self.sts().await?, self.region.clone(), source);
+        ensure!(
+            role.get("mfa_serial").is_none(),
+            NoSource("it has mfa_serial, and Keystead has no MFA".into())
+        );
         let fields = [
             ("RoleArn", role.get("role_arn")),
             ("RoleSessionName", role.get("role_session_name").or(Some(DEFAULT_SESSION_NAME))),
@@ -164,34 +192,39 @@ impl CredentialChain<'_> {
         Credentials::from_json(&sts::parse_credentials(client.endpoint(), &response)?)
     }
 
-    fn sts(&self) -> Result<Uri> {
-        self.sts
-            .clone()
-            .with_context(|| format!("keystead assumes no role at AWS; {EXPORT_ADVICE}"))
+    async fn sts(&self) -> Result<Uri> {
+        match &self.sts {
+            Sts::At(endpoint) => Ok(endpoint.clone()),
+            Sts::OfEnvironment { kms } => {
+                Ok(endpoints::of_separate_sts().await?.unwrap_or_else(|| kms.clone()))
+            }
+            Sts::OfAws => bail!("keystead assumes no role at AWS; {EXPORT_ADVICE}"),
+        }
     }
 
-    fn missing_error(&self, name: &str) -> anyhow::Error {
+    fn explain_missing(&self, name: &str) -> String {
         let [credentials, config] = [credentials_path(), config_path()]
             .map(|path| path.map_or_else(|why| format!("({why})"), |at| at.display().to_string()));
         match self.files.profile(name) {
-            Some(profile) if AWS_SIGN_INS.iter().any(|one| profile.get(one).is_some()) => anyhow!(
+            Some(profile) if AWS_SIGN_INS.iter().any(|one| profile.get(one).is_some()) => format!(
                 "profile {name} signs in at AWS. For Keystead, use `keystead login`; for AWS, \
                  {EXPORT_ADVICE}"
             ),
-            _ if name == "default" => anyhow!(
+            _ if name == "default" => format!(
                 "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
                  or write the profile [default] to {credentials}"
             ),
-            Some(_) => anyhow!("profile {name} has no access key, role or credential_process"),
+            Some(_) => format!("profile {name} has no access key, role or credential_process"),
             None => {
-                anyhow!("there is no [{name}] in {credentials}, nor [profile {name}] in {config}")
+                format!("there is no [{name}] in {credentials}, nor [profile {name}] in {config}")
             }
         }
     }
 }
 
-fn is_temporary(error: &anyhow::Error) -> bool {
-    may_be_done(error) || error_code(error).is_some_and(|code| TEMPORARY_ERRORS.contains(&code))
+/// Whether a role has failed because its source credentials are not those of this cluster.
+fn is_source_foreign(error: &anyhow::Error) -> bool {
+    error.is::<NoSource>() || error_code(error) == Some("InvalidClientTokenId")
 }
 
 /// Returns the profile whose credentials assume a role, or `None` for those of the variables.
@@ -199,7 +232,9 @@ fn source_profile(role: &Section) -> Result<Option<String>> {
     match (role.get("source_profile"), role.get("credential_source")) {
         (Some(name), None) => Ok(Some(name.to_owned())),
         (None, Some(source)) if source.eq_ignore_ascii_case("Environment") => Ok(None),
-        (None, Some(source)) => bail!("credential_source can only be Environment, not {source}"),
+        (None, Some(source)) => {
+            bail!(NoSource(format!("credential_source can only be Environment, not {source}")))
+        }
         _ => bail!("role_arn needs either source_profile or credential_source"),
     }
 }

@@ -1,47 +1,62 @@
 //! Finds the endpoints of KMS and STS in the variables and the profile.
 //!
 //! A profile that was written for other tools can name any service, such as an S3 store. So its
-//! endpoint gets no data and no credentials until it has answered as a KMS does. This check guards
-//! against mistakes. It does not authenticate the server; TLS does that.
+//! endpoint gets no data and no credentials until it has answered as a KMS does.
 
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use anyhow::{Context, Result};
+use http::Uri;
 
-use anyhow::{Context, Result, bail, ensure};
-use bytes::Bytes;
-use http::{Request, Uri};
-use http_body_util::Full;
-use serde_json::Value;
-
-use crate::client::{Client, json_headers};
-use crate::credentials::Credentials;
+pub use crate::endpoint_check::Unconfirmed;
+use crate::endpoint_check::{OtherService, confirm};
 use crate::settings::{self, parse_endpoint};
-use crate::shared_files::variable;
-use crate::transport::{json_string_field, send};
+use crate::shared_files::{config_path, read_if_present, variable};
+use crate::transport::NoConnection;
 use crate::warning::warn;
 
-pub(crate) const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
-/// A cluster that is electing a leader needs some seconds to answer.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
-/// The answers of a KMS to an unsigned ListKeys, also while it is sealed, busy or without a leader.
-const KMS_ERRORS: [&str; 5] = [
-    "MissingAuthenticationTokenException",
-    "DependencyTimeoutException",
-    "KMSInternalException",
-    "ServiceUnavailableException",
-    "ThrottlingException",
-];
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9470";
 
-/// The endpoints that have passed the check. A gateway keeps its endpoint during a later outage.
-static CONFIRMED: Mutex<Vec<Uri>> = Mutex::new(Vec::new());
+#[derive(Clone, PartialEq, Eq)]
+pub struct KmsEndpoint {
+    pub url: Uri,
+    pub origin: Origin,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// An option or a variable.
+    Given,
+    Profile,
+    /// The default address, because nothing names another.
+    Default,
+    /// The default address, because the profile's endpoint or its file was skipped.
+    Fallback,
+}
+
+/// Returns the endpoint of KMS. `option` is the value of `--endpoint-url`.
+pub async fn of_kms(option: Option<&str>) -> Result<KmsEndpoint> {
+    if let Some(url) = option.map(str::to_owned).or_else(|| of_variables("kms")) {
+        return Ok(KmsEndpoint { url: parse_endpoint(&url)?, origin: Origin::Given });
+    }
+    if let Some(url) = of_service("kms").await? {
+        return Ok(KmsEndpoint { url, origin: Origin::Profile });
+    }
+    let url = Uri::from_static(DEFAULT_ENDPOINT);
+    if settings::endpoint_of_profile("kms")?.is_none() && read_if_present(config_path()).is_ok() {
+        return Ok(KmsEndpoint { url, origin: Origin::Default });
+    }
+    confirm(&url).await.context("use the default address instead of the profile's")?;
+    Ok(KmsEndpoint { url, origin: Origin::Fallback })
+}
 
 /// Returns the endpoint that a variable or the profile gives to a service, such as `kms`.
 pub async fn of_service(service: &str) -> Result<Option<Uri>> {
-    let own = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
-    match own.or_else(|| variable("AWS_ENDPOINT_URL")) {
-        Some(url) => parse_endpoint(&url).map(Some),
-        None => accept_from_profile(settings::endpoint_of_profile(service)?).await,
+    if let Some(url) = of_variables(service) {
+        return parse_endpoint(&url).map(Some);
     }
+    if settings::is_profile_named() {
+        read_if_present(config_path())?;
+    }
+    accept_from_profile(settings::endpoint_of_profile(service)?).await
 }
 
 /// Returns the endpoint of STS if it has one of its own. Otherwise STS is where KMS is.
@@ -49,56 +64,39 @@ pub async fn of_separate_sts() -> Result<Option<Uri>> {
     if let Some(url) = variable("AWS_ENDPOINT_URL_STS") {
         return parse_endpoint(&url).map(Some).context("read AWS_ENDPOINT_URL_STS");
     }
-    if variable("AWS_ENDPOINT_URL").or_else(|| variable("AWS_ENDPOINT_URL_KMS")).is_some() {
+    if of_variables("kms").is_some() {
         return Ok(None);
     }
     let (sts, kms) = (settings::endpoint_of_profile("sts")?, settings::endpoint_of_profile("kms")?);
     accept_from_profile(sts.filter(|sts| Some(sts) != kms.as_ref())).await
 }
 
+fn of_variables(service: &str) -> Option<String> {
+    let own = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
+    own.or_else(|| variable("AWS_ENDPOINT_URL"))
+}
+
+/// Returns `None` for an endpoint that is meant for other tools.
 async fn accept_from_profile(url: Option<String>) -> Result<Option<Uri>> {
     let Some(url) = url else { return Ok(None) };
-    if settings::is_profile_chosen() {
+    let (profile, is_named) = (settings::profile_name(), settings::is_profile_named());
+    let is_for_kms =
+        settings::shared_files()?.endpoint_in_services(&profile, "kms") == Some(url.as_str());
+    if settings::is_profile_binding() || (is_named && is_for_kms) {
         return parse_endpoint(&url).map(Some);
     }
-    let confirmed = Box::pin(confirm(&url)).await.inspect_err(|error| {
-        let profile = settings::profile_name();
-        warn(&format!("the endpoint of profile {profile} is not used: {error:#}"));
-    });
-    Ok(confirmed.ok())
-}
-
-async fn confirm(url: &str) -> Result<Uri> {
-    let confirmed = || CONFIRMED.lock().unwrap_or_else(PoisonError::into_inner);
-    let endpoint = parse_endpoint(url)?;
-    if confirmed().contains(&endpoint) {
-        return Ok(endpoint);
-    }
-    let Ok(is_kms) = tokio::time::timeout(CHECK_TIMEOUT, answers_as_kms(&endpoint)).await else {
-        bail!("no answer from {endpoint} within {CHECK_TIMEOUT:?}");
+    let (is_unreachable, error) = match parse_endpoint(&url) {
+        Ok(endpoint) => match confirm(&endpoint).await {
+            Ok(()) => return Ok(Some(endpoint)),
+            Err(error) => (error.is::<NoConnection>(), error),
+        },
+        Err(error) => (true, error),
     };
-    ensure!(is_kms?, "{endpoint} does not answer as a KMS");
-    confirmed().push(endpoint.clone());
-    Ok(endpoint)
-}
-
-async fn answers_as_kms(endpoint: &Uri) -> Result<bool> {
-    let input = serde_json::json!({ "Limit": 1 });
-    let mut request = Request::post("/");
-    for (name, value) in json_headers("TrentService.ListKeys") {
-        request = request.header(name, value);
+    let is_profile_unused = !is_named && settings::has_credentials_in_variables();
+    let may_skip = error.is::<OtherService>() || (is_unreachable && is_profile_unused);
+    if is_for_kms || !may_skip {
+        return Err(error.context(format!("profile {profile}")));
     }
-    let response = send(endpoint, request.body(Full::new(Bytes::from(input.to_string())))?).await?;
-    let answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-    if answer["Keys"].is_array() || KMS_ERRORS.contains(&json_string_field(&answer, "__type")) {
-        return Ok(true);
-    }
-    // An emulator of many services may choose the service by the signature, without verifying it.
-    let made_up = Credentials {
-        access_key_id: "keystead-endpoint-check".into(),
-        secret_access_key: "none".to_owned().into(),
-        session_token: None,
-    };
-    let answer = Client::new(endpoint.clone(), "us-east-1", made_up).call("ListKeys", &input).await;
-    Ok(answer.is_ok_and(|answer| answer["Keys"].is_array()))
+    warn(&format!("the endpoint of profile {profile} is not used: {error:#}"));
+    Ok(None)
 }

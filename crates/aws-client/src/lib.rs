@@ -5,6 +5,7 @@
 mod client;
 mod credential_chain;
 mod credentials;
+mod endpoint_check;
 pub mod endpoints;
 pub mod profile;
 pub mod settings;

@@ -51,9 +51,16 @@ pub(crate) fn profile_name() -> String {
 /// Whether the user has named the profile to call Keystead with. `AWS_PROFILE` does not count
 /// beside credentials in variables, because it may then be set for other tools.
 pub(crate) fn is_profile_chosen() -> bool {
-    let credentials =
-        variable("AWS_ACCESS_KEY_ID").or_else(|| variable("AWS_WEB_IDENTITY_TOKEN_FILE"));
-    profile_option().is_some() || (profile_variable().is_some() && credentials.is_none())
+    profile_option().is_some() || (is_profile_named() && !has_credentials_in_variables())
+}
+
+pub(crate) fn is_profile_named() -> bool {
+    profile_option().is_some() || profile_variable().is_some()
+}
+
+pub(crate) fn has_credentials_in_variables() -> bool {
+    variable("AWS_ACCESS_KEY_ID").is_some()
+        || variable("AWS_ROLE_ARN").and(variable("AWS_WEB_IDENTITY_TOKEN_FILE")).is_some()
 }
 
 /// Whether every setting of the profile must apply, so that one that does not work is an error.

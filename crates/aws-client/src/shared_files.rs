@@ -72,16 +72,24 @@ impl SharedFiles {
         self.credentials.get(name)
     }
 
+    pub(crate) fn has_key_in_credentials(&self, name: &str) -> bool {
+        self.in_credentials(name).is_some_and(|section| section.get("aws_access_key_id").is_some())
+    }
+
+    pub(crate) fn endpoint_in_services(&self, profile: &str, service: &str) -> Option<&str> {
+        let services = self.in_config("services", self.profile(profile)?.get("services")?)?;
+        services.get(&format!("{service}.endpoint_url"))
+    }
+
     /// Returns the endpoint that a profile gives to a service, or to all services.
     pub(crate) fn endpoint(&self, profile: &str, service: &str) -> Option<String> {
+        let own = self.endpoint_in_services(profile, service);
         let profile = self.profile(profile)?;
         let variable = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
         let ignores = variable.as_deref().or(profile.get("ignore_configured_endpoint_urls"));
         if ignores.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             return None;
         }
-        let services = profile.get("services").and_then(|name| self.in_config("services", name));
-        let own = services.and_then(|all| all.get(&format!("{service}.endpoint_url")));
         own.or(profile.get("endpoint_url")).map(str::to_owned)
     }
 }
@@ -131,9 +139,14 @@ fn path_in(variable: &str, default: &str) -> Result<PathBuf> {
     Ok(Path::new(&std::env::var_os("HOME").context("HOME is not set")?).join(below_home))
 }
 
+/// Replaces bytes that are not UTF-8, so that a comment in Latin-1 does not hide the settings.
 pub(crate) fn read_if_present(path: Result<PathBuf>) -> Result<Zeroizing<String>> {
     match path {
-        Ok(path) if path.exists() => read_or_empty(&path),
+        Ok(path) if path.exists() => {
+            let bytes = keystead_text_file::read_bytes(&path).map(Zeroizing::new);
+            let bytes = bytes.with_context(|| format!("read {}", path.display()))?;
+            Ok(String::from_utf8_lossy(&bytes).into_owned().into())
+        }
         // A service may have no home, or one that it cannot enter.
         _ => Ok(Zeroizing::default()),
     }

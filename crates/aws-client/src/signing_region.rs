@@ -5,19 +5,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 
+use crate::endpoints::Origin;
 use crate::settings;
 use crate::transport::error_code;
 use crate::warning::warn;
 
 const DEFAULT_REGION: &str = "us-east-1";
-/// The errors, in AWS JSON and in the Query protocol, for a Region that the node does not serve or
-/// that does not know the access key. Such a request had no effect, so it can be repeated.
-const REFUSALS: [&str; 4] = [
-    "InvalidSignatureException",
-    "UnrecognizedClientException",
-    "SignatureDoesNotMatch",
-    "InvalidClientTokenId",
-];
+/// The errors, in AWS JSON and in the Query protocol, for a Region that the node does not serve.
+/// Such a request had no effect, so it can be repeated.
+const REFUSALS: [&str; 2] = ["InvalidSignatureException", "SignatureDoesNotMatch"];
 
 #[derive(Clone)]
 pub(crate) enum SigningRegion {
@@ -31,12 +27,17 @@ pub(crate) enum SigningRegion {
 }
 
 impl SigningRegion {
-    pub(crate) fn from_environment() -> Result<Self> {
+    pub(crate) fn from_environment(endpoint: Origin) -> Result<Self> {
         if let Some(given) = settings::given_region() {
             return Ok(Self::Fixed(given));
         }
         let name = settings::of_profile("region")?.unwrap_or_else(|| DEFAULT_REGION.into());
-        if settings::is_profile_binding() || name == DEFAULT_REGION {
+        // 0.3.0 took the access key of a chosen profile from `credentials`, and ignored its Region.
+        let is_binding = settings::is_profile_binding()
+            || endpoint == Origin::Profile
+            || (settings::is_profile_chosen()
+                && !settings::shared_files()?.has_key_in_credentials(&settings::profile_name()));
+        if is_binding || name == DEFAULT_REGION {
             return Ok(Self::Fixed(name));
         }
         // Other characters, such as those of a comment, can make the signature malformed.

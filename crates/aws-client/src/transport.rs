@@ -45,6 +45,11 @@ pub fn error_code(error: &anyhow::Error) -> Option<&str> {
 #[error("{0}")]
 struct NoAnswer(String);
 
+/// Nothing answers at the endpoint.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct NoConnection(pub(crate) String);
+
 /// Whether a change may have been made in spite of this error.
 pub fn may_be_done(error: &anyhow::Error) -> bool {
     let says_so = |error: &ServiceError| error.message.contains("may have been made");
@@ -77,7 +82,9 @@ pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<R
 /// Adds the endpoint and a hint to the cause of a failure.
 pub fn explain_error(endpoint: &Uri, error: RequestError) -> anyhow::Error {
     match error {
-        RequestError::Connect(why) => anyhow!(why).context(format!("connect to {endpoint}")),
+        RequestError::Connect(why) => {
+            anyhow!(NoConnection(why)).context(format!("connect to {endpoint}"))
+        }
         RequestError::Handshake(why) => anyhow!(why).context(format!(
             "TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)"
         )),
@@ -132,7 +139,7 @@ fn is_ca_bundle_binding() -> bool {
     std::env::var_os("AWS_CA_BUNDLE").is_some() || settings::is_profile_binding()
 }
 
-fn is_endpoint_of_profile(endpoint: &Uri) -> Result<bool> {
+pub(crate) fn is_endpoint_of_profile(endpoint: &Uri) -> Result<bool> {
     let urls = [settings::endpoint_of_profile("kms")?, settings::endpoint_of_profile("sts")?];
     let mut own = urls.iter().flatten().filter_map(|url| settings::parse_endpoint(url).ok());
     Ok(own.any(|own| own.authority() == endpoint.authority()))

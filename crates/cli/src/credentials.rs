@@ -36,7 +36,7 @@ impl RoleArguments {
             Some(given) => given,
             None => endpoints::of_service("sts")
                 .await?
-                .context("give --endpoint, or endpoint_url in the profile")?,
+                .context("give the address of Keystead with --endpoint or AWS_ENDPOINT_URL_STS")?,
         };
         Ok(RoleToAssume { role_arn, endpoint, session_name, duration_seconds: duration })
     }

@@ -61,6 +61,10 @@ pub(super) async fn decrypt(
         !of_kms.is_empty(),
         "the file names no KMS key: it is damaged, or another kind of key protects it"
     );
+    // The caller's Region decides the order of the keys, and which related keys are tried.
+    if of_kms.len() > 1 || of_kms.iter().any(|(arn, _)| arn.id.is_multi_region()) {
+        client.settle_region().await;
+    }
     of_kms.sort_by_key(|(arn, _)| arn.region.as_str() != client.region());
     let mut failures = Vec::new();
     for (arn, data_key) in &of_kms {

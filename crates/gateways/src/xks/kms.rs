@@ -1,11 +1,12 @@
 //! Calls Keystead's KMS API for the XKS proxy, and maps KMS errors to XKS errors.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
+use keystead_aws_client::endpoints::{self, KmsEndpoint, Origin, Unconfirmed};
 use keystead_aws_client::transport::tls_config;
-use keystead_aws_client::{Client, endpoints, error_code};
+use keystead_aws_client::{Client, error_code};
 use keystead_net::client::PooledClient;
 use keystead_xks::ErrorName;
 use serde_json::Value;
@@ -14,23 +15,31 @@ use tokio::sync::Mutex;
 /// AWS waits only 250 ms for the proxy. A slower call may still finish, so that the next call can
 /// reuse its connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause between two checks of the profile's endpoint doubles from the first to the longest.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const REJECTED_CREDENTIAL_ERRORS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
+/// The connection in use, or the reason why there is none yet.
+type CurrentConnection = Mutex<Result<Arc<Connection>>>;
+
 pub struct Kms {
-    endpoint: Option<String>,
-    connection: Mutex<Arc<Connection>>,
+    connection: Arc<CurrentConnection>,
 }
 
 /// A client, and a pool that trusts the CAs for its endpoint.
 struct Connection {
+    endpoint: KmsEndpoint,
     client: Client,
     pool: Arc<PooledClient>,
 }
 
 impl Connection {
-    fn new(client: Client) -> Result<Self> {
-        Ok(Self { pool: Arc::new(PooledClient::new(tls_config(client.endpoint())?, None)), client })
+    async fn new(endpoint: KmsEndpoint) -> Result<Arc<Self>> {
+        let client = Client::from_environment_at(&endpoint).await?;
+        let pool = Arc::new(PooledClient::new(tls_config(&endpoint.url)?, None));
+        Ok(Arc::new(Self { endpoint, client, pool }))
     }
 
     async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
@@ -40,21 +49,29 @@ impl Connection {
 
 impl Kms {
     pub async fn new(endpoint: Option<String>) -> Result<Self> {
-        let connection = Connection::new(Client::from_environment(endpoint.as_deref()).await?)?;
-        Ok(Self { endpoint, connection: Mutex::new(Arc::new(connection)) })
+        let first = match endpoints::of_kms(endpoint.as_deref()).await {
+            // The proxy may start before the cluster.
+            Err(error) if error.is::<Unconfirmed>() => Err(error),
+            found => Ok(Connection::new(found?).await?),
+        };
+        let is_final = first.as_ref().is_ok_and(|first| first.endpoint.origin != Origin::Fallback);
+        let connection = Arc::new(Mutex::new(first));
+        if !is_final {
+            tokio::spawn(move_to_endpoint_of_profile(Arc::downgrade(&connection)));
+        }
+        Ok(Self { connection })
     }
 
-    /// Calls a read-only operation. If the client is outdated, reloads it and retries once.
+    /// Calls a read-only operation. If the credentials are rejected, reloads them and retries once.
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
-            let connection = self.connection.lock().await.clone();
-            let result = connection.call(operation, &input).await;
-            let is_outdated = match result.as_ref().map_err(error_code) {
-                Ok(_) => false,
-                Err(Some(code)) => REJECTED_CREDENTIAL_ERRORS.contains(&code),
-                Err(None) => self.has_other_endpoint(&connection.client).await,
+            let connection = match &*self.connection.lock().await {
+                Ok(connection) => connection.clone(),
+                Err(error) => bail!("{error:#}"),
             };
-            if !is_outdated {
+            let result = connection.call(operation, &input).await;
+            let code = result.as_ref().err().and_then(error_code);
+            if !code.is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code)) {
                 return result;
             }
             self.reload(&connection).await?.call(operation, &input).await
@@ -62,23 +79,43 @@ impl Kms {
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }
 
-    /// If the proxy starts before the cluster, the profile's endpoint passes its check only later.
-    async fn has_other_endpoint(&self, client: &Client) -> bool {
-        self.endpoint.is_none()
-            && matches!(endpoints::of_service("kms").await, Ok(Some(found)) if found != *client.endpoint())
-    }
-
-    /// Reloads the client, unless another request has already replaced the failed one.
+    /// Reloads the credentials, unless the failed connection has already been replaced.
     async fn reload(&self, failed: &Arc<Connection>) -> Result<Arc<Connection>> {
         let mut current = self.connection.lock().await;
-        if Arc::ptr_eq(&current, failed) {
-            let client = Client::from_environment(self.endpoint.as_deref()).await?;
-            *current = Arc::new(match client.endpoint() == failed.client.endpoint() {
-                true => Connection { client, pool: failed.pool.clone() },
-                false => Connection::new(client)?,
-            });
+        if let Ok(newer) = &*current
+            && !Arc::ptr_eq(newer, failed)
+        {
+            return Ok(newer.clone());
         }
-        Ok(current.clone())
+        let (endpoint, pool) = (failed.endpoint.clone(), failed.pool.clone());
+        let client = Client::from_environment_at(&endpoint).await?;
+        let reloaded = Arc::new(Connection { endpoint, client, pool });
+        *current = Ok(reloaded.clone());
+        Ok(reloaded)
+    }
+}
+
+/// Repeats the choice of the endpoint until the profile's passes its check. Requests do not wait
+/// for this, because a check can take longer than they may.
+async fn move_to_endpoint_of_profile(current: Weak<CurrentConnection>) {
+    let mut pause = FIRST_PAUSE;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = LONGEST_PAUSE.min(pause * 2);
+        let Some(current) = current.upgrade() else { return };
+        let is_connected = current.lock().await.is_ok();
+        let next = match endpoints::of_kms(None).await {
+            Ok(found) if !is_connected || found.origin != Origin::Fallback => {
+                Connection::new(found).await
+            }
+            Err(error) if !is_connected => Err(error),
+            _ => continue,
+        };
+        let is_final = next.as_ref().is_ok_and(|next| next.endpoint.origin != Origin::Fallback);
+        *current.lock().await = next;
+        if is_final {
+            return;
+        }
     }
 }
 
