@@ -248,6 +248,13 @@ class TestSlowClients:
         assert is_about(seconds, SLOW[name][2]), seconds
         assert said == b""
 
+    def test_the_preface_may_arrive_in_parts(self, node):
+        with connect(node) as connection:
+            for part in (http2.PREFACE[:1], http2.PREFACE[1:18], http2.PREFACE[18:]):
+                time.sleep(0.1)
+                connection.sendall(part)
+            assert connection.recv(9)[3] == http2.SETTINGS
+
     def test_who_was_served_may_be_idle(self, slow_clients):
         """SDKs keep connections for the next request, and do not expect one that was closed."""
         first, second = slow_clients["idle"].result()

@@ -1,8 +1,7 @@
 //! Read timeouts for the first bytes of a connection and for request headers.
 //!
-//! hyper's own timeouts leave two gaps. They start only when the HTTP version is known, so a client
-//! that sends nothing, or half an HTTP/2 preface, would never time out. And its HTTP/1.1 header
-//! timeout also runs between requests, so we must set that timeout to the long idle timeout.
+//! hyper's HTTP/1.1 header timeout also runs between requests, so we must set it to the long idle
+//! timeout. A client that sends nothing, or half a request, gets less time here.
 
 use std::io;
 use std::pin::Pin;
@@ -15,8 +14,10 @@ use http::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
 /// The length of the HTTP/2 preface. No HTTP/1.1 request for this server is shorter.
-const PREFACE_LEN: usize = 24;
+const PREFACE_LEN: usize = PREFACE.len();
 
 /// The start of the HTTP/2 preface. No HTTP/1.1 request starts with these bytes.
 const HTTP2_PREFIX: &[u8] = b"PRI";
@@ -67,6 +68,8 @@ pub(super) struct ReadTimeoutStream<S> {
     stream: S,
     /// The first bytes of the connection, up to `PREFACE_LEN`.
     first_bytes: Vec<u8>,
+    /// Those of the first bytes that hyper has not read yet.
+    held_back: Vec<u8>,
     /// The deadline for the first bytes, and later for request headers.
     deadline: Option<Pin<Box<Sleep>>>,
     /// Set while headers are arriving: the time of their first byte, and `requests.started()` then.
@@ -86,6 +89,7 @@ impl<S> ReadTimeoutStream<S> {
         Self {
             stream,
             first_bytes: Vec::new(),
+            held_back: Vec::new(),
             deadline,
             pending_headers: None,
             header_timeout,
@@ -135,6 +139,31 @@ impl<S> ReadTimeoutStream<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeoutStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        // hyper takes a part of the preface for a malformed HTTP/1.1 request, so wait for the rest.
+        while self.first_bytes.len() < PREFACE_LEN && PREFACE.starts_with(&self.first_bytes) {
+            let mut bytes = [0; PREFACE_LEN];
+            let mut part = ReadBuf::new(&mut bytes[self.first_bytes.len()..]);
+            ready!(self.poll_read_in_time(context, &mut part))?;
+            if part.filled().is_empty() {
+                return Poll::Ready(Ok(()));
+            }
+            self.held_back.extend(part.filled());
+        }
+        if self.held_back.is_empty() {
+            return self.poll_read_in_time(context, buffer);
+        }
+        let length = self.held_back.len().min(buffer.remaining());
+        buffer.put_slice(self.held_back.drain(..length).as_slice());
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncRead + Unpin> ReadTimeoutStream<S> {
+    fn poll_read_in_time(
+        &mut self,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
