@@ -52,10 +52,10 @@ impl Core {
         let mut may_take_effect = false;
         let mut attempt_timeout = ATTEMPT_TIMEOUT + STEPS_PER_ATTEMPT * self.latencies.step();
         loop {
-            if self.is_stopping() {
+            let leader = self.leader();
+            if self.is_stopping() || (leader.is_none() && self.health.failure().is_some()) {
                 return Err(ProposeError::Stopped);
             }
-            let leader = self.leader();
             let here = leader.as_ref().is_some_and(|(id, _)| *id == self.node_id);
             let began = self.clock.monotonic();
             let limit = deadline.saturating_duration_since(began).min(attempt_timeout);
