@@ -319,7 +319,7 @@ async fn commit_index_from_a_later_term_is_ignored() {
     let committed = || node.core.raft.with_raft_state(|state| state.local_committed().copied());
     assert_eq!(committed().await.unwrap(), None);
 
-    inbox.append(append(5..5, Some(log_id(1)))).await.unwrap();
+    inbox.append(append(5..5, Some(log_id(1)))).await.unwrap().unwrap();
     assert_eq!(committed().await.unwrap(), Some(log_id(1)));
 }
 

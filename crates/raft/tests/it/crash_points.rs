@@ -18,7 +18,7 @@ use crate::common::{
 };
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal;
-use keystead_raft::traits::Store;
+use keystead_raft::traits::{Batch, Column, Store};
 use keystead_raft::{CRASH_POINTS, Node, NodeMetadata, RocksStore, SnapshotStore, Timings};
 use tempfile::TempDir;
 
@@ -26,6 +26,7 @@ const FOLDER_VAR: &str = "KEYSTEAD_TEST_FOLDER";
 const CRASH_AT_VAR: &str = "KEYSTEAD_CRASH_AT";
 const ROUNDS: u64 = 12;
 const CONCURRENT_PROPOSALS: u64 = 4;
+const VOTE_KEY: [u8; 1] = [0x02];
 const SIGABRT: i32 = 6;
 
 /// A data directory with its seal file.
@@ -205,12 +206,11 @@ async fn snapshot_installation_is_repeated_after_a_crash() {
     let temporary = TempDir::new().unwrap();
     let made = DataDir::create(temporary.path());
     assert!(made.run_child(None).success());
-    // Copy the snapshot before the next start, which builds snapshots in a new term. An emptied
-    // node begins in the first term, and its snapshot must not be from a later term.
     let aside = TempDir::new().unwrap();
     copy_files(&made.path.join("snapshots"), aside.path());
     let snapshots = SnapshotStore::open_dir(aside.path()).unwrap();
     let (index, _) = snapshots.current_digest().unwrap();
+    let vote = made.open_store().get(Column::RaftMeta, &VOTE_KEY).unwrap().unwrap();
     let (cluster, node) = made.start().await;
     node.shutdown().await.unwrap();
 
@@ -222,6 +222,10 @@ async fn snapshot_installation_is_repeated_after_a_crash() {
         }
         copy_files(aside.path(), &folder.path.join("snapshots"));
         let store = folder.open_store();
+        // A node saves the leader's vote before it accepts a snapshot.
+        let mut batch = Batch::default();
+        batch.put(Column::RaftMeta, VOTE_KEY, vote.clone());
+        store.write(batch).unwrap();
         cluster.metadata.write(&*store).unwrap();
         store.close().unwrap();
 
