@@ -144,7 +144,9 @@ groups:
             continues without a restart when more than storage.min_free is free.
 
       - alert: KeysteadSlowDisk
-        expr: histogram_quantile(0.99, rate(keystead_raft_sync_duration_seconds_bucket[5m])) > 0.1
+        expr: >-
+          histogram_quantile(0.99, rate(keystead_raft_sync_duration_seconds_bucket[5m])) > 0.1
+          or max without (region) (keystead_raft_sync_pending_seconds) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -94,6 +94,7 @@ FAULTS = [
     ("AuditDeliveryGap", {"audit_delivery_gaps_total": "0x20 1x9"}),
     ("DiskFull", {f"disk_full {R}": "1x30"}),
     ("SlowDisk", {QUICK_SYNCS: "0+900x30"}),
+    ("SlowDisk", {f"raft_sync_pending_seconds {R}": "0+60x30"}),
     ("ClockOffset", {"raft_clock_offset_seconds": "3x30"}),
     ("CertificateExpires", {'certificate_expiry_timestamp_seconds file="tls.crt"': "500000x30"}),
     ("CertificateExpires", {'certificate_expiry_timestamp_seconds file="daily.crt"': "1 5000x29"}),

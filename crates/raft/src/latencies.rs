@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keystead_types::NodeId;
+use tokio::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Latencies(Mutex<Samples>);
@@ -12,14 +13,24 @@ pub(crate) struct Latencies(Mutex<Samples>);
 #[derive(Debug, Default)]
 struct Samples {
     last_sync: Duration,
+    syncing_since: Option<Instant>,
     /// The durations of the last three answered calls to each member.
     calls: BTreeMap<NodeId, [Duration; 3]>,
     round_trip: Duration,
 }
 
 impl Latencies {
+    pub(crate) fn begin_sync(&self, now: Instant) {
+        self.lock().syncing_since = Some(now);
+    }
+
     pub(crate) fn record_sync(&self, took: Duration) {
-        self.lock().last_sync = took;
+        let mut samples = self.lock();
+        (samples.last_sync, samples.syncing_since) = (took, None);
+    }
+
+    pub(crate) fn syncing_since(&self) -> Option<Instant> {
+        self.lock().syncing_since
     }
 
     /// Records how long a member took to answer a call that needs no disk.

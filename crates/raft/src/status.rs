@@ -1,5 +1,7 @@
 //! The status that a node reports about itself and the other members.
 
+use std::time::Duration;
+
 use keystead_types::{Incarnation, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -90,6 +92,12 @@ impl Node {
             last_state_comparison: core.divergence.last_comparison.load().as_deref().cloned(),
             members,
         }
+    }
+
+    /// Returns how long the log's current sync has taken so far, or zero if there is none.
+    pub fn pending_sync_time(&self) -> Duration {
+        let since = self.core.latencies.syncing_since();
+        since.map_or(Duration::ZERO, |since| self.core.clock.monotonic().duration_since(since))
     }
 
     /// Returns the evidence, if this node knows that members have different histories.

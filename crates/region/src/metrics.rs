@@ -202,6 +202,11 @@ fn describe_activity() {
         "Elections that this node saw end before their leader had committed an entry."
     );
     describe_gauge!(
+        "keystead_raft_sync_pending_seconds",
+        Unit::Seconds,
+        "How long the current sync of the log has taken so far, or 0."
+    );
+    describe_gauge!(
         "keystead_raft_round_trip_seconds",
         Unit::Seconds,
         "Duration of a round trip to the most distant member."

@@ -62,6 +62,8 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     ] {
         gauge!(name, "region" => server.name().to_string()).set(value as f64);
     }
+    gauge!("keystead_raft_sync_pending_seconds", "region" => server.name().to_string())
+        .set(server.node().pending_sync_time());
     if let Some(folder) = &maintenance.data_dir {
         set_disk_gauges("data", folder);
     }

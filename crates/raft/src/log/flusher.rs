@@ -111,6 +111,7 @@ impl Syncer {
 
     fn sync_batch(&self, waiting: Vec<SyncWaiter>) {
         let began = self.clock.monotonic();
+        self.latencies.begin_sync(began);
         self.finish_sync(began, waiting, || {
             crash_point(failpoint::SYNC_BEFORE);
             self.store.sync()?;
