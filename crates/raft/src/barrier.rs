@@ -151,6 +151,10 @@ impl Round for ViewRound {
     fn network_time(&self) -> Duration {
         3 * self.core.latencies.round_trip()
     }
+
+    fn extra_leader_wait(&self) -> Duration {
+        self.core.election_grace.extra_election_time()
+    }
 }
 
 /// The barrier round of the leader: confirms its leadership, and returns the read index.

@@ -91,6 +91,7 @@ impl ElectionGrace {
         let mut state = self.lock();
         if state.undecided_term.take_if(|undecided| *undecided <= term).is_some() {
             state.failed_elections = 0;
+            state.ends_at = state.ends_at.min(Some(Instant::now() + self.period(0)));
         }
     }
 

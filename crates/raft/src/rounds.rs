@@ -103,6 +103,11 @@ pub(crate) trait Round: Send + Sync + 'static {
     /// Returns how long the messages of one attempt may be under way.
     fn network_time(&self) -> Duration;
 
+    /// Returns how much longer than `RoundRunner::leader_wait` requests wait for a leader at present.
+    fn extra_leader_wait(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Waits until the leader may have changed, and returns whether a leader is known. Returns
     /// `None` if the node has stopped.
     async fn leader_changed(&mut self) -> Option<bool>;
@@ -196,8 +201,10 @@ impl<C: Round> RoundRunner<C> {
 
     fn leader_wait_expired(&self) -> bool {
         let now = self.clock.monotonic();
-        self.leaderless_since
-            .is_some_and(|since| now.saturating_duration_since(since) >= self.leader_wait)
+        self.leaderless_since.is_some_and(|since| {
+            now.saturating_duration_since(since)
+                >= self.leader_wait + self.round.extra_leader_wait()
+        })
     }
 }
 
