@@ -2,6 +2,7 @@
 
 import pytest
 from cluster import Member, running
+from coverage_runs import trail_of
 from node import OTHER_ACCOUNT, eventually
 from sealing import page
 
@@ -175,6 +176,7 @@ class TestQuorum:
             said = refusal(live, *change)
             assert "would lose its quorum" in said and down.name in said
         assert serves(live, key) and serves(leader, key)
+        assert not list(trail_of(leader).glob("inherited/*"))
         live.done("cluster", "remove", down.name)
         assert down.name not in members(cluster)
 
@@ -183,7 +185,8 @@ class TestQuorum:
         down.kill()
         leader.lead()
         said = live.run("cluster", "remove", "--force", live.name).stderr
-        assert "has begun" in said
+        assert "has begun" in said and "refused" not in said
+        assert f"{leader.name} now has the audit trail" in said
         down.start()
         leader.lead()
         # The removal has ended by itself, unless the leader has changed meanwhile.

@@ -205,6 +205,12 @@ class TestElsewhere:
         assert status == grpc.StatusCode.UNIMPLEMENTED
 
 
+def lasting_fields(text):
+    """Parses JSON without the fields that a cluster's own work changes between two calls."""
+    changing = {"Matched", "StateDigest", "InMajority"}
+    return json.loads(text, object_hook=lambda one: {key: one[key] for key in one.keys() - changing})
+
+
 class TestCalls:
     """What operators do from elsewhere, under their names."""
 
@@ -237,7 +243,7 @@ class TestCalls:
         commands = {("account", "list"): "ListAccounts", ("cluster", "status"): "Members"}
         for words, event in commands.items():
             told, record = done(node, operator, *words, "--output", "json")
-            assert json.loads(told) == json.loads(node.done(*words, "--output", "json"))
+            assert lasting_fields(told) == lasting_fields(node.done(*words, "--output", "json"))
             assert record["eventName"] == event
             assert record["userIdentity"]["principalId"] == f"operator:{NAME}"
 
@@ -280,7 +286,7 @@ class TestCalls:
         before = len(trail(node))
         done = command(cluster, node, operator, "cluster", "remove", "nobody")
         assert done.returncode == 1 and 'no member is named "nobody"' in done.stderr
-        handover, started, record = trail(node)[before:]
+        _check, handover, started, record = trail(node)[before:]
         assert handover["eventName"] == "HandOverAuditTrail"
         assert "keysteadStarted" in started["additionalEventData"] and "errorCode" in record
         assert (record["eventName"], record["sourceIPAddress"]) == ("Remove", "127.0.0.1")

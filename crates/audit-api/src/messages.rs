@@ -37,6 +37,8 @@ pub enum Request {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HandOverStep {
+    /// Asks the leader whether a quorum would remain. Nodes before 0.5.0 do not know this step.
+    Check,
     /// Copies closed segments while the member serves.
     Copy,
     /// The member stops answering, reports its counts, and delivers to S3.
@@ -58,6 +60,9 @@ pub struct HandedOver {
     pub at_risk: Option<String>,
     /// The name does not belong to exactly one member.
     pub is_unknown: bool,
+    /// Why the leader would refuse the removal. Only `HandOverStep::Check` sets this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
 }
 
 impl Request {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_admin_api::proto;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_audit_client::ask;
@@ -20,6 +20,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let mut trail = Source::Operator(node.connect().await?, String::new());
+    if !force {
+        ensure_quorum_remains(&mut trail, member).await?;
+    }
     let copied = take_step(&mut trail, member, HandOverStep::Copy).await;
     if copied.is_unknown {
         return remove(node, member, force).await;
@@ -30,10 +33,34 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
         None => take_step(&mut trail, member, HandOverStep::Finish).await,
         failure => HandedOver { failure, ..closed },
     };
-    if let Err(error) = remove(node, member, force).await {
-        take_step(&mut trail, member, HandOverStep::Cancel).await;
-        return Err(error);
+    let removed = remove(node, member, force).await;
+    match &removed {
+        Ok(()) => print_handover(member, result),
+        // The trail stays closed: if the removal takes effect, later records would be lost.
+        Err(error) if matches!(error.downcast_ref(), Some(AdminClientError::OutcomeUnknown(_))) => {
+            print_handover(member, result);
+            eprint_line("If it stays a member, it may refuse requests for a minute.");
+        }
+        Err(_) => {
+            take_step(&mut trail, member, HandOverStep::Cancel).await;
+        }
     }
+    removed
+}
+
+/// Fails before the member stops answering, if the leader would refuse its removal afterwards.
+/// Without an answer, the decision is left to the removal itself.
+async fn ensure_quorum_remains(trail: &mut Source, member: &str) -> Result<()> {
+    let request = Request::HandOver { member: member.to_owned(), step: HandOverStep::Check };
+    match ask(trail, &request).await {
+        Ok(HandedOver { refusal: Some(reason), .. }) => {
+            Err(AdminClientError::Refused(reason).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn print_handover(member: &str, result: HandedOver) {
     eprint_line(&escape_controls(&match (result.failure, result.at_risk) {
         (None, _) => format!("Member {} now has the audit trail of {member}.", result.heir),
         (Some(cause), None) => format!(
@@ -44,12 +71,12 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
              audit directory into `inherited` of a member's, {records} are lost, except for changes."
         ),
     }));
-    Ok(())
 }
 
 async fn remove(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let request = proto::RemoveRequest { region: String::new(), node: member.to_owned(), force };
-    node.connect().await?.api().remove(request).await.into_message()?;
+    let answer = node.connect().await?.api().remove(request).await.into_message();
+    answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
     Ok(())
 }
 

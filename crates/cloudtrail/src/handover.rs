@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use keystead_audit_api::{HandOverStep, HandedOver};
 use keystead_audit_store::{Store, TrailFile};
-use keystead_raft::MemberStatus;
+use keystead_raft::{MemberStatus, MembershipChange, MembershipChangeError};
 use keystead_state::TRAILS_VERSION;
 use keystead_types::UnixMillis;
 use tokio::time::timeout;
@@ -42,6 +42,14 @@ impl CloudTrail {
                 ..HandedOver::default()
             });
         };
+        if step == HandOverStep::Check {
+            let check = MembershipChange::CheckRemoval(source.id);
+            let refusal = match self.region.node().change_membership(check).await {
+                Err(MembershipChangeError::Refused(reason)) => Some(reason),
+                _ => None,
+            };
+            return Ok(HandedOver { refusal, ..HandedOver::default() });
+        }
         let done = self.take_step(source, &members, step).await;
         let done = done
             .unwrap_or_else(|cause| HandedOver { failure: Some(cause), ..HandedOver::default() });

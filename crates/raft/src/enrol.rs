@@ -69,7 +69,7 @@ impl Node {
     ) -> Result<MembershipStatus, MembershipChangeError> {
         let mut result = self.core.change_membership(change.clone()).await;
         for seed in seeds {
-            if !matches!(result, Err(MembershipChangeError::NoLeader { .. })) {
+            if matches!(result, Ok(_) | Err(MembershipChangeError::Refused(_))) {
                 break;
             }
             let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);

@@ -34,6 +34,7 @@ mod landmark;
 mod latencies;
 mod leader_contact;
 mod leadership;
+mod leadership_transfer;
 mod log;
 mod machine;
 mod member;

@@ -1,4 +1,4 @@
-//! Membership changes: enrolling, promoting and removing nodes, and transferring leadership.
+//! Membership changes: enrolling, promoting and removing nodes.
 //!
 //! The leader executes every change. Other members forward a request to it, over at most one hop.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 use openraft::{ChangeMembers, Instant};
 use tokio::time::{sleep, timeout};
 
@@ -25,10 +25,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a forced removal waits for the missing voters. Its answer must arrive within the
 /// `CHANGE_TIMEOUT` of a member that has forwarded it.
 const FORCED_REMOVAL_TIMEOUT: Duration = Duration::from_secs(4);
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for asking a member whether it is healthy enough to lead.
-const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const LEASE_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl Core {
     /// Changes the membership, forwarding the request to the leader if necessary.
@@ -40,9 +37,21 @@ impl Core {
             Some((id, _)) if id == self.node_id => self.change_membership_as_leader(change).await,
             Some((id, member)) => {
                 let peer = self.peers.get(id, &member, ConnectionPurpose::Forwarding);
-                peer.change_membership(change, CHANGE_TIMEOUT).await.unwrap_or_else(|error| {
+                // A node that enrols repeats its request by itself, whatever has become of it.
+                let is_from_operator = matches!(
+                    change,
+                    MembershipChange::Promote(_)
+                        | MembershipChange::Remove { .. }
+                        | MembershipChange::TransferLeader(_)
+                );
+                let limit = CHANGE_TIMEOUT + self.election_grace.extra_election_time();
+                peer.change_membership(change, limit).await.unwrap_or_else(|error| {
                     tracing::debug!(%error, leader = %id, "the leader gave no answer to a change");
-                    Err(MembershipChangeError::NoLeader { leader: Some(id) })
+                    Err(if is_from_operator {
+                        MembershipChangeError::OutcomeUnknown("the leader gave no answer".into())
+                    } else {
+                        MembershipChangeError::NoLeader { leader: Some(id) }
+                    })
                 })
             }
             None => Err(MembershipChangeError::NoLeader { leader: None }),
@@ -81,6 +90,13 @@ impl Core {
             }
             MembershipChange::Promote(id) => self.promote_if_quorum_remains(id).await,
             MembershipChange::Remove { id, force } => self.remove(id, force).await,
+            MembershipChange::CheckRemoval(id) => {
+                let status = self.membership_status(id);
+                if status == MembershipStatus::Voter && id != self.node_id {
+                    self.ensure_quorum_without(id).await?;
+                }
+                Ok(status)
+            }
             MembershipChange::TransferLeader(to) => self.transfer_leadership_to(to).await,
         }
     }
@@ -221,28 +237,30 @@ impl Core {
     }
 
     async fn remove_voter(&self, id: NodeId, force: bool) -> Result<(), MembershipChangeError> {
-        self.wait_at_barrier().await?;
-        let removed = BTreeSet::from([id.0]);
-        let remaining = &next_voters(&self.membership()) - &removed;
-        let advice = "Start or remove the members that are down first. With --force, the cluster \
-                      stops serving until they are back";
-        let quorum = self.ensure_quorum_of(&remaining, advice).await;
-        let removal = self.apply_change(ChangeMembers::RemoveVoters(removed));
-        match quorum {
+        let removal = self.apply_change(ChangeMembers::RemoveVoters(BTreeSet::from([id.0])));
+        match self.ensure_quorum_without(id).await {
             Ok(()) => removal.await,
             Err(MembershipChangeError::Refused(_)) if force => {
                 match timeout(FORCED_REMOVAL_TIMEOUT, removal).await {
                     Ok(result) => result,
-                    Err(_) if next_voters(&self.membership()) == remaining => refused(format!(
+                    Err(_) if next_voters(&self.membership()).contains(&id.0) => Err(unconfirmed()),
+                    Err(_) => Err(MembershipChangeError::OutcomeUnknown(format!(
                         "the removal of node {id} has begun, and the cluster has no quorum now. \
-                         Start the members that are down. If `keystead cluster status` then still \
-                         lists the node, remove it again"
-                    )),
-                    Err(_) => Err(MembershipChangeError::NoLeader { leader: None }),
+                         Start the members that are down"
+                    ))),
                 }
             }
             Err(error) => Err(error),
         }
+    }
+
+    async fn ensure_quorum_without(&self, id: NodeId) -> Result<(), MembershipChangeError> {
+        self.wait_at_barrier().await?;
+        let mut remaining = next_voters(&self.membership());
+        remaining.remove(&id.0);
+        let advice = "Start or remove the members that are down first. With --force, the cluster \
+                      stops serving until they are back";
+        self.ensure_quorum_of(&remaining, advice).await
     }
 
     /// Returns the other members with this name. Fails if one of them is alive.
@@ -276,7 +294,7 @@ impl Core {
 
     /// Whether a member's state digest differed from the majority's when last compared, and still
     /// differs in a new comparison.
-    async fn has_diverged(&self, id: NodeId) -> bool {
+    pub(crate) async fn has_diverged(&self, id: NodeId) -> bool {
         if !self.divergence.differs_from_majority(id) {
             return false;
         }
@@ -298,85 +316,6 @@ impl Core {
         }
         let matched = metrics.replication.as_ref()?.get(&id.0)?.as_ref()?.index;
         Some(matched)
-    }
-
-    pub(crate) async fn transfer_leadership_to(
-        &self,
-        to: Option<NodeId>,
-    ) -> Result<MembershipStatus, MembershipChangeError> {
-        let membership = self.membership();
-        let others = || membership.voter_ids().map(NodeId).filter(|id| *id != self.node_id);
-        let to = match to {
-            Some(id) if id == self.node_id => return Ok(MembershipStatus::Voter),
-            Some(id) if others().any(|voter| voter == id) && !self.is_alive(id.0) => {
-                return refused(format!("node {id} does not answer and cannot lead"));
-            }
-            Some(id) if self.has_diverged(id).await => {
-                return refused(format!("node {id} has diverged and cannot lead"));
-            }
-            Some(id) if others().any(|voter| voter == id) => id,
-            Some(id) => return refused(format!("node {id} has no vote and cannot lead")),
-            None => others()
-                .filter(|id| self.is_alive(id.0))
-                .max_by_key(|id| {
-                    (!self.divergence.differs_from_majority(*id), self.matched_index(*id))
-                })
-                .ok_or_else(|| MembershipChangeError::Refused("no other voter is alive".into()))?,
-        };
-        let stopped = |_| MembershipChangeError::NoLeader { leader: None };
-        self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
-        let moved = async {
-            while self.leader().is_none_or(|(leader, _)| leader == self.node_id) {
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        match timeout(TRANSFER_TIMEOUT + self.election_grace.extra_election_time(), moved).await {
-            Ok(()) => Ok(MembershipStatus::Voter),
-            Err(_) => refused(format!("node {to} did not take the leadership over in time")),
-        }
-    }
-
-    /// Transfers the leadership, if this node leads and another voter can take over.
-    pub(crate) async fn try_transfer_leadership(&self) {
-        if !self.is_leader() || self.leads_as_sole_voter() {
-            return;
-        }
-        match self.transfer_leadership_to(None).await {
-            Ok(_) => tracing::info!("transferred leadership"),
-            Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
-        }
-    }
-
-    /// Transfers the leadership to a healthier member, if there is one. A member with a full disk
-    /// is preferred to a member whose state has diverged, because it can still serve reads.
-    pub(crate) async fn transfer_to_healthier_member(&self) {
-        if !self.is_leader() || self.leads_as_sole_voter() {
-            return;
-        }
-        let membership = self.membership();
-        let others =
-            membership.voter_ids().filter(|id| *id != self.node_id.0 && self.is_alive(*id));
-        let asked = others.filter_map(|id| {
-            let peer = self.peers.get(
-                NodeId(id),
-                membership.membership().get_node(&id)?,
-                ConnectionPurpose::Forwarding,
-            );
-            Some(async move { (NodeId(id), peer.member_info(MEMBER_INFO_TIMEOUT).await) })
-        });
-        let info = futures::future::join_all(asked).await.into_iter();
-        let has_diverged = self.divergence.has_diverged();
-        let fitter = info
-            .filter_map(|(id, info)| Some((id, info.ok()?)))
-            .filter(|(_, info)| !info.has_diverged && (has_diverged || !info.is_short_of_space));
-        let best =
-            fitter.max_by_key(|(id, info)| (!info.is_short_of_space, self.matched_index(*id)));
-        let Some((to, _)) = best else { return };
-        match self.transfer_leadership_to(Some(to)).await {
-            Ok(_) if has_diverged => tracing::info!(node = %to, "transferred leadership"),
-            Ok(_) => tracing::warn!(node = %to, "transferred leadership: this disk is full"),
-            Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
-        }
     }
 
     /// Waits until this leader has committed an entry of its own term, and a majority confirms it.
@@ -411,11 +350,27 @@ impl Core {
         &self,
         change: ChangeMembers<u64, Member>,
     ) -> Result<(), MembershipChangeError> {
-        let changing = self.raft.change_membership(change, false);
+        let before = self.membership();
+        let changing = async {
+            loop {
+                match self.raft.change_membership(change.clone(), false).await {
+                    // One late heartbeat ends the lease, and the next one renews it.
+                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))
+                        if forward.reason == ForwardReason::LeaseExpired =>
+                    {
+                        sleep(LEASE_RETRY_DELAY).await
+                    }
+                    result => return result.map(drop).map_err(to_membership_change_error),
+                }
+            }
+        };
         match timeout(CHANGE_TIMEOUT, changing).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(to_membership_change_error(error)),
-            Err(_) => Err(MembershipChangeError::NoLeader { leader: None }),
+            // A change of the voters takes two entries, and the first may be in the log.
+            Ok(Err(MembershipChangeError::NoLeader { .. })) if self.membership() != before => {
+                Err(unconfirmed())
+            }
+            Ok(result) => result,
+            Err(_) => Err(unconfirmed()),
         }
     }
 }
@@ -429,6 +384,12 @@ fn is_joint(membership: &StoredMembership) -> bool {
 /// does not restore a voter that is being removed.
 fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
+}
+
+fn unconfirmed() -> MembershipChangeError {
+    MembershipChangeError::OutcomeUnknown(
+        "no quorum has confirmed the change, but it may still take effect".into(),
+    )
 }
 
 fn change_in_progress() -> MembershipChangeError {
@@ -445,7 +406,7 @@ fn removed_error<T>(id: NodeId) -> Result<T, MembershipChangeError> {
     ))
 }
 
-fn refused<T>(why: String) -> Result<T, MembershipChangeError> {
+pub(crate) fn refused<T>(why: String) -> Result<T, MembershipChangeError> {
     Err(MembershipChangeError::Refused(why))
 }
 
@@ -453,17 +414,18 @@ fn to_membership_change_error(
     error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
 ) -> MembershipChangeError {
     match error {
-        RaftError::APIError(
-            ClientWriteError::ForwardToLeader(forward)
-            | ClientWriteError::LogEntryDiscarded(forward),
-        ) => MembershipChangeError::NoLeader { leader: forward.leader_id.map(NodeId) },
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
+            MembershipChangeError::NoLeader { leader: forward.leader_id.map(NodeId) }
+        }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::InProgress(_),
         )) => change_in_progress(),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::UncommittedLeaderLog(_),
         )) => MembershipChangeError::NoLeader { leader: None },
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) | RaftError::Fatal(_) => {
+            unconfirmed()
+        }
         RaftError::APIError(error) => MembershipChangeError::Refused(error.to_string()),
-        RaftError::Fatal(_) => MembershipChangeError::NoLeader { leader: None },
     }
 }

@@ -9,12 +9,15 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use keystead_types::NodeId;
+use tokio::time::{sleep, timeout};
 
 use crate::node_core::Core;
 use crate::requests::MembershipChangeError;
 use crate::traits::ConnectionPurpose;
 
-const MIN_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A busy member gets ample time, because a wrong refusal would break a script.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// On the leader, fails unless a majority of `voters` follows it. The error ends with `advice`.
@@ -40,8 +43,8 @@ impl Core {
             return Err(MembershipChangeError::NoLeader { leader: None });
         }
         Err(MembershipChangeError::Refused(format!(
-            "the cluster would lose its quorum: it would need {} of {} voters, but gets no answer \
-             from {}. {advice}",
+            "the cluster would lose its quorum: it would need {} of {} voters, but these are down or \
+             behind: {}. {advice}",
             voters.len() / 2 + 1,
             voters.len(),
             self.member_names(silent.into_iter().map(NodeId)),
@@ -58,8 +61,16 @@ impl Core {
             return false;
         };
         let peer = self.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
-        // A busy member gets ample time, because a wrong refusal would break a script.
-        let answer = peer.confirm_leadership(vote, self.call_timeout.max(MIN_ANSWER_TIMEOUT)).await;
-        answer.is_ok_and(|answer| answer.follows_leader)
+        let applied = self.view_publisher.applied_index();
+        let following = async {
+            let answer = peer.confirm_leadership(vote, ANSWER_TIMEOUT).await;
+            let follows = answer.is_ok_and(|answer| answer.follows_leader);
+            // A member whose disk hangs still answers, but acknowledges no entries.
+            while follows && self.matched_index(NodeId(id)) < applied {
+                sleep(POLL_INTERVAL).await;
+            }
+            follows
+        };
+        timeout(ANSWER_TIMEOUT, following).await.unwrap_or(false)
     }
 }

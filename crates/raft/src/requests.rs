@@ -53,6 +53,8 @@ pub enum MembershipChange {
         /// Whether to go on although too few of the remaining voters answer for a quorum.
         force: bool,
     },
+    /// Checks that a quorum would remain without a member. Changes nothing.
+    CheckRemoval(NodeId),
     /// Transfers leadership to the given node or, with `None`, to the voter with the longest log.
     TransferLeader(Option<NodeId>),
 }
@@ -74,6 +76,9 @@ pub enum MembershipChangeError {
     /// The leader rejected the change, for the given reason.
     #[error("{0}")]
     Refused(String),
+    /// The change may have begun, and may still take effect. The text says what has happened.
+    #[error("{0}. Check `keystead cluster status`, and repeat the change if it is missing")]
+    OutcomeUnknown(String),
 }
 
 /// A proposal that returned no outcome.

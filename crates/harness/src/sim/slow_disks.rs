@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_raft::{MembershipChange, MembershipStatus};
+use keystead_raft::{MembershipChange, MembershipChangeError, MembershipStatus};
 use tokio::time::{Instant, sleep};
 
 use super::clients::try_create_account;
@@ -82,8 +82,39 @@ fn a_membership_change_waits_for_the_first_commit_of_its_leader() {
     });
 }
 
+#[test]
+fn a_voter_whose_disk_hangs_does_not_count_for_the_quorum() {
+    for_each_seed(&[0, 0, 600_000], async |world| {
+        assert!(try_create_account(world, 1, &leader(world)).await);
+        let removal = MembershipChange::Remove { id: world.hosts[1].node_id(), force: false };
+        let result = leader(world).node.change_membership(removal).await;
+        assert!(matches!(result, Err(MembershipChangeError::Refused(_))), "{result:?}");
+        assert!(try_create_account(world, 2, &leader(world)).await);
+    });
+}
+
+#[test]
+fn a_removal_that_outlasts_its_call_has_an_unknown_outcome() {
+    for_each_seed(&[0, 0, 12_000], async |world| {
+        let removal = MembershipChange::Remove { id: world.hosts[1].node_id(), force: false };
+        let result = leader(world).node.change_membership(removal).await;
+        assert!(matches!(result, Err(MembershipChangeError::OutcomeUnknown(_))), "{result:?}");
+    });
+}
+
+#[test]
+fn leadership_does_not_move_to_a_member_that_has_just_stopped() {
+    for (stopped, running) in [(1, 2), (2, 1)] {
+        for_each_seed(&[250; 3], async |world| {
+            world.crash(stopped);
+            let transfer = MembershipChange::TransferLeader(None);
+            let result = leader(world).node.change_membership(transfer).await;
+            assert_eq!((result, world.leader()), (Ok(MembershipStatus::Voter), Some(running)));
+        });
+    }
+}
+
 /// Runs `test` on clusters whose disks have just become slow. Host 0 leads.
-#[expect(clippy::print_stdout, reason = "the output of a failed test names its case")]
 fn for_each_seed(sync_ms: &[u64], test: impl AsyncFn(&Arc<World>)) {
     for seed in 1..=4 {
         println!("seed {seed}, syncs of {sync_ms:?} ms");

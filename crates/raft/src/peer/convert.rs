@@ -299,6 +299,7 @@ pub(super) fn encode_change_request(change: MembershipChange) -> proto::ChangeRe
             was_member: returning,
         } => Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning }),
         MembershipChange::CheckMembership(id) => Wire::Stay(id.0),
+        MembershipChange::CheckRemoval(id) => Wire::CheckRemoval(id.0),
         MembershipChange::Promote(id) => Wire::Promote(id.0),
         MembershipChange::Remove { id, .. } => Wire::Remove(id.0),
         MembershipChange::TransferLeader(to) => {
@@ -316,6 +317,7 @@ pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result
             MembershipChange::Enrol { id, member, stays_learner: learner, was_member: returning }
         }
         Wire::Stay(id) => MembershipChange::CheckMembership(NodeId(id)),
+        Wire::CheckRemoval(id) => MembershipChange::CheckRemoval(NodeId(id)),
         Wire::Promote(id) => MembershipChange::Promote(NodeId(id)),
         Wire::Remove(id) => MembershipChange::Remove { id: NodeId(id), force: request.force },
         Wire::Transfer(transfer) => MembershipChange::TransferLeader(transfer.to.map(NodeId)),
@@ -334,14 +336,21 @@ pub(super) fn encode_change_response(
             Result::NoLeader(encode_no_leader(leader))
         }
         Err(MembershipChangeError::Refused(why)) => Result::Refusal(why),
+        Err(MembershipChangeError::OutcomeUnknown(why)) => {
+            let result = Some(Result::NoLeader(encode_no_leader(None)));
+            return proto::ChangeResponse { result, outcome_unknown: Some(why) };
+        }
     };
-    proto::ChangeResponse { result: Some(result) }
+    proto::ChangeResponse { result: Some(result), outcome_unknown: None }
 }
 
 pub(super) fn decode_change_response(
     answer: proto::ChangeResponse,
 ) -> io::Result<Result<MembershipStatus, MembershipChangeError>> {
     use proto::change_response::Result;
+    if let Some(why) = answer.outcome_unknown {
+        return Ok(Err(MembershipChangeError::OutcomeUnknown(why)));
+    }
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Standing(standing) => Ok(match proto::Standing::try_from(standing) {
             Ok(proto::Standing::Voter) => MembershipStatus::Voter,

@@ -71,6 +71,9 @@ pub(super) async fn change_membership(
         Err(error @ MembershipChangeError::NoLeader { .. }) => {
             Err(Status::unavailable(error.to_string()))
         }
+        Err(error @ MembershipChangeError::OutcomeUnknown(_)) => {
+            Err(Status::unknown(error.to_string()))
+        }
         Err(error @ MembershipChangeError::Refused(_)) => Err(failed_precondition(error)),
     }
 }
