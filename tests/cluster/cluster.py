@@ -30,7 +30,9 @@ STOP_SECONDS = 30
 # How much of a node's log a failure shows.
 LAST_LINES = 40
 # Unlike a client's request, a change of the members or the leader does not wait for an election.
-TRY_AGAIN = re.compile("(no leader with a quorum|membership change is in progress); try again")
+TRY_AGAIN = re.compile(
+    "(no leader with a quorum|membership change is in progress); try again|no quorum has confirmed"
+)
 GONE = (urllib3.exceptions.HTTPError, OSError)
 
 

@@ -111,7 +111,7 @@ impl Core {
         others.filter(|id| self.is_alive(*id)).map(NodeId).collect()
     }
 
-    async fn ask_for_health(&self, id: NodeId) -> Option<MemberInfo> {
+    pub(crate) async fn ask_for_health(&self, id: NodeId) -> Option<MemberInfo> {
         let membership = self.membership();
         let member = membership.membership().get_node(&id.0)?;
         let peer = self.peers.get(id, member, ConnectionPurpose::Heartbeat);

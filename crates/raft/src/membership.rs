@@ -35,27 +35,31 @@ impl Core {
     ) -> Result<MembershipStatus, MembershipChangeError> {
         match self.leader() {
             Some((id, _)) if id == self.node_id => self.change_membership_as_leader(change).await,
-            Some((id, member)) => {
-                let peer = self.peers.get(id, &member, ConnectionPurpose::Forwarding);
-                // A node that enrols repeats its request by itself, whatever has become of it.
-                let is_from_operator = matches!(
-                    change,
-                    MembershipChange::Promote(_)
-                        | MembershipChange::Remove { .. }
-                        | MembershipChange::TransferLeader(_)
-                );
-                let limit = CHANGE_TIMEOUT + self.election_grace.extra_election_time();
-                peer.change_membership(change, limit).await.unwrap_or_else(|error| {
-                    tracing::debug!(%error, leader = %id, "the leader gave no answer to a change");
-                    Err(if is_from_operator {
-                        MembershipChangeError::OutcomeUnknown("the leader gave no answer".into())
-                    } else {
-                        MembershipChangeError::NoLeader { leader: Some(id) }
-                    })
-                })
-            }
+            Some((id, member)) => self.forward_change(id, &member, change).await,
             None => Err(MembershipChangeError::NoLeader { leader: None }),
         }
+    }
+
+    async fn forward_change(
+        &self,
+        leader: NodeId,
+        member: &Member,
+        change: MembershipChange,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        let peer = self.peers.get(leader, member, ConnectionPurpose::Forwarding);
+        // The other changes can simply be repeated, whatever has become of them.
+        let needs_outcome =
+            matches!(change, MembershipChange::Promote(_) | MembershipChange::Remove { .. });
+        let no_leader = MembershipChangeError::NoLeader { leader: Some(leader) };
+        // A leader that is already gone does not get the change, so the outcome is certain.
+        if needs_outcome && self.ask_for_health(leader).await.is_none() {
+            return Err(no_leader);
+        }
+        let limit = CHANGE_TIMEOUT + self.election_grace.extra_election_time();
+        peer.change_membership(change, limit).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, %leader, "the leader gave no answer to a change");
+            Err(if needs_outcome { unconfirmed() } else { no_leader })
+        })
     }
 
     /// Changes the membership on this node. Fails if this node is not the leader.

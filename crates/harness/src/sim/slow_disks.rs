@@ -103,6 +103,17 @@ fn a_removal_that_outlasts_its_call_has_an_unknown_outcome() {
 }
 
 #[test]
+fn a_removal_is_not_sent_to_a_leader_that_is_gone() {
+    for_each_seed(&[250; 3], async |world| {
+        world.crash(0);
+        let removal = MembershipChange::Remove { id: world.hosts[0].node_id(), force: false };
+        let follower = world.hosts[1].running_node().expect("a running follower");
+        let result = follower.node.change_membership(removal).await;
+        assert!(matches!(result, Err(MembershipChangeError::NoLeader { .. })), "{result:?}");
+    });
+}
+
+#[test]
 fn leadership_does_not_move_to_a_member_that_has_just_stopped() {
     for (stopped, running) in [(1, 2), (2, 1)] {
         for_each_seed(&[250; 3], async |world| {
