@@ -153,7 +153,8 @@ groups:
           summary: The disk of {{ $labels.instance }} needs more than 100 ms for a sync.
           runbook: >-
             Every change waits for the disks of a majority. Move other work off this disk, or use a faster one. If
-            the node leads, run `keystead cluster transfer-leader` on it meanwhile. Beyond 1 s, changes begin to time out.
+            the node leads, run `keystead cluster transfer-leader NODE` on another member meanwhile.
+            Beyond 1 s, changes begin to time out.
 
       - alert: KeysteadClockOffset
         expr: keystead_raft_clock_offset_seconds > 2
