@@ -42,7 +42,8 @@ def default(*lines):
 
 STORE, OTHER_REGION = "endpoint_url = {store}", "region = eu-west-1"
 COMPANY_CA = "ca_bundle = {folder}/company.pem"
-ROLE_AT_AWS = "role_arn = arn:aws:iam::123456789012:role/admin\nsource_profile = company"
+FOREIGN_ROLE = "role_arn = arn:aws:iam::123456789012:role/admin"
+ROLE_AT_AWS = f"{FOREIGN_ROLE}\nsource_profile = company"
 OLD_KEY = "[company]\naws_access_key_id = AKIAIOSFODNN7EXAMPLE\naws_secret_access_key = old\n"
 NOT_UTF8 = "# geändert\n"
 WORK = {"config": f"[profile work]\n{STORE}\n{OTHER_REGION}", "AWS_PROFILE": "work"}
@@ -69,6 +70,9 @@ ENVIRONMENTS = {
         "unreadable config": {"AWS_CONFIG_FILE": "{folder}", "credentials": profile_of("near")},
         "role at AWS": default(ROLE_AT_AWS) | {"credentials": OLD_KEY + profile_of("near")},
         "role at AWS and token": default(ROLE_AT_AWS) | {"credentials": OLD_KEY} | web_identity(),
+        "role without a source": default(FOREIGN_ROLE) | NEAR_IN_FILE,
+        "role without a key": default(FOREIGN_ROLE, "credential_source=Environment") | NEAR_IN_FILE,
+        "role without a token": default(FOREIGN_ROLE, "web_identity_token_file=x") | NEAR_IN_FILE,
         "claimed name": web_identity("named-token") | {"AWS_ROLE_SESSION_NAME": "job-1"},
         "invalid claimed name": web_identity("badly-named-token"),
     },
@@ -188,6 +192,7 @@ FAILURES = {
     ),
     "named and unreadable": ({"AWS_CONFIG_FILE": "{folder}"} | NAMED | NEAR_IN_FILE, "directory"),
     "Region of the endpoint": (default(NEAR, OTHER_REGION) | key_of("near"), "Region is eu-west-1"),
+    "named endpoint": ({"config": profile_of("near") + STORE} | NAMED, "does not answer as a KMS"),
     "named Region": ({"config": profile_of("near") + OTHER_REGION} | NAMED, "Region is eu-west-1"),
 }
 
@@ -217,7 +222,7 @@ def test_a_comment_in_latin_1_hides_no_setting(machine, tmp_path):
 def test_a_store_at_both_addresses_gets_no_secret(machine, tmp_path, default_address, line, error):
     default_address.target = machine.store.server_address
     machine.store.requests.clear()
-    shell = Shell(machine, tmp_path, config=profile_of("near") + STORE, **NAMED)
+    shell = Shell(machine, tmp_path, **default(STORE), **NEAR_IN_FILE, **NAMED)
     done = shell.run(binary(), line, PLAINTEXT)
     assert done.returncode == 1 and error in done.stderr, done.stderr
     assert {body for _, body in machine.store.requests} == {b'{"Limit":1}'}

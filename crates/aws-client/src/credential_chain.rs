@@ -104,9 +104,11 @@ impl CredentialChain<'_> {
             let source = source_profile(&profile).with_context(|| format!("profile {name}"))?;
             roles.push((name, profile));
             let Some(source) = source else {
-                break Credentials::from_variables()?.context(
-                    "credential_source is Environment, but AWS_ACCESS_KEY_ID is not set",
-                )?;
+                break Credentials::from_variables()?.ok_or_else(|| {
+                    NoSource(
+                        "credential_source is Environment, but AWS_ACCESS_KEY_ID is not set".into(),
+                    )
+                })?;
             };
             name = source;
         };
@@ -154,7 +156,10 @@ impl CredentialChain<'_> {
         {
             let (endpoint, session_name) = (self.sts().await?, setting("role_session_name"));
             let role = RoleToAssume { role_arn, endpoint, session_name, duration_seconds: None };
-            let found = role.assume_with_token_file(Path::new(&file)).await?;
+            let found = match role.assume_with_token_file(Path::new(&file)).await {
+                Err(error) if !Path::new(&file).exists() => bail!(NoSource(format!("{error:#}"))),
+                found => found?,
+            };
             return Credentials::from_json(&found).map(Some);
         }
         // If the credentials file was skipped, the sources after it could give another identity.
@@ -235,6 +240,6 @@ fn source_profile(role: &Section) -> Result<Option<String>> {
         (None, Some(source)) => {
             bail!(NoSource(format!("credential_source can only be Environment, not {source}")))
         }
-        _ => bail!("role_arn needs either source_profile or credential_source"),
+        _ => bail!(NoSource("role_arn needs either source_profile or credential_source".into())),
     }
 }

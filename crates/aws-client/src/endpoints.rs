@@ -94,7 +94,7 @@ async fn accept_from_profile(url: Option<String>) -> Result<Option<Uri>> {
     };
     let is_profile_unused = !is_named && settings::has_credentials_in_variables();
     let may_skip = error.is::<OtherService>() || (is_unreachable && is_profile_unused);
-    if is_for_kms || !may_skip {
+    if is_for_kms || !may_skip || settings::is_profile_for_keystead()? {
         return Err(error.context(format!("profile {profile}")));
     }
     warn(&format!("the endpoint of profile {profile} is not used: {error:#}"));

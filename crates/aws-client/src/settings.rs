@@ -54,6 +54,12 @@ pub(crate) fn is_profile_chosen() -> bool {
     profile_option().is_some() || (is_profile_named() && !has_credentials_in_variables())
 }
 
+/// Whether the chosen profile must have been written for Keystead. One with its access key in
+/// `credentials` need not be: 0.3.0 took that key, and ignored the profile's endpoint and Region.
+pub(crate) fn is_profile_for_keystead() -> Result<bool> {
+    Ok(is_profile_chosen() && !shared_files()?.has_key_in_credentials(&profile_name()))
+}
+
 pub(crate) fn is_profile_named() -> bool {
     profile_option().is_some() || profile_variable().is_some()
 }

@@ -32,11 +32,9 @@ impl SigningRegion {
             return Ok(Self::Fixed(given));
         }
         let name = settings::of_profile("region")?.unwrap_or_else(|| DEFAULT_REGION.into());
-        // 0.3.0 took the access key of a chosen profile from `credentials`, and ignored its Region.
         let is_binding = settings::is_profile_binding()
             || endpoint == Origin::Profile
-            || (settings::is_profile_chosen()
-                && !settings::shared_files()?.has_key_in_credentials(&settings::profile_name()));
+            || settings::is_profile_for_keystead()?;
         if is_binding || name == DEFAULT_REGION {
             return Ok(Self::Fixed(name));
         }
