@@ -215,14 +215,14 @@ def test_a_comment_in_latin_1_hides_no_setting(machine, tmp_path):
     [
         ("key encrypt alias/app", b"use the default address"),
         ("credentials --role-arn {role} --token-file {folder}/token", b"with --endpoint"),
-        ("login --role-arn {role} --issuer {closed} --client-id cli", b"with --endpoint"),
+        ("login --role-arn {role} --issuer {closed} --client-id cli", b"not answer as a KMS"),
     ],
     ids=["encrypt", "credentials", "login"],
 )
 def test_a_store_at_both_addresses_gets_no_secret(machine, tmp_path, default_address, line, error):
     default_address.target = machine.store.server_address
     machine.store.requests.clear()
-    shell = Shell(machine, tmp_path, **default(STORE), **NEAR_IN_FILE, **NAMED)
+    shell = Shell(machine, tmp_path, **default(STORE), **key_of("near"), **NAMED)
     done = shell.run(binary(), line, PLAINTEXT)
     assert done.returncode == 1 and error in done.stderr, done.stderr
     assert {body for _, body in machine.store.requests} == {b'{"Limit":1}'}
