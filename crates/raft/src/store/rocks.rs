@@ -9,8 +9,8 @@ use std::sync::{PoisonError, RwLock};
 use std::{fmt, io};
 
 use rocksdb::{
-    ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options,
-    ReadOptions, WriteBatch,
+    ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME,
+    IteratorMode, Options, ReadOptions, WriteBatch,
 };
 
 use super::MemStore;
@@ -50,8 +50,10 @@ impl RocksStore {
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
         std::fs::create_dir_all(path).map_err(|error| failed(error.to_string()))?;
-        let columns =
-            Column::ALL.map(|column| ColumnFamilyDescriptor::new(column.name(), column_options()));
+        // The default column family stays empty. But the write-ahead log takes disk space in advance
+        // for the largest memtable of any family, and RocksDB's own default is twice ours.
+        let names = Column::ALL.map(Column::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
+        let columns = names.map(|name| ColumnFamilyDescriptor::new(name, column_options()));
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_descriptors(&options, path, columns);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
