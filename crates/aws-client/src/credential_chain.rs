@@ -8,7 +8,7 @@ use keystead_types::{AccountId, Arn};
 
 use crate::client::Client;
 use crate::credentials::Credentials;
-use crate::endpoints::{self, KmsEndpoint};
+use crate::endpoints::{self, KmsEndpoint, Origin};
 use crate::settings;
 use crate::shared_files::{
     Section, SharedFiles, config_path, credentials_path, read_if_present, variable,
@@ -36,7 +36,7 @@ impl Client {
 
     /// Like [`Self::from_environment`], for an endpoint that was found before.
     pub async fn from_environment_at(endpoint: &KmsEndpoint) -> Result<Self> {
-        let region = SigningRegion::from_environment(endpoint.origin)?;
+        let region = SigningRegion::from_environment(endpoint.origin == Origin::Profile)?;
         let endpoint = endpoint.url.clone();
         // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
         let use_variables = settings::profile_option().is_none();

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 
-use crate::endpoints::Origin;
 use crate::settings;
 use crate::transport::error_code;
 use crate::warning::warn;
@@ -27,13 +26,13 @@ pub(crate) enum SigningRegion {
 }
 
 impl SigningRegion {
-    pub(crate) fn from_environment(endpoint: Origin) -> Result<Self> {
+    pub(crate) fn from_environment(is_endpoint_from_profile: bool) -> Result<Self> {
         if let Some(given) = settings::given_region() {
             return Ok(Self::Fixed(given));
         }
         let name = settings::of_profile("region")?.unwrap_or_else(|| DEFAULT_REGION.into());
         let is_binding = settings::is_profile_binding()
-            || endpoint == Origin::Profile
+            || is_endpoint_from_profile
             || settings::is_profile_for_keystead()?;
         if is_binding || name == DEFAULT_REGION {
             return Ok(Self::Fixed(name));
