@@ -366,7 +366,9 @@ class Server(Process):
 
     def logged(self, message):
         """The fields of the first line of the log whose message starts so; None for none."""
-        lines = (line for line in self.output().splitlines() if line.startswith("{"))
+        # The node may still be writing the last line.
+        whole_lines = self.output().split("\n")[:-1]
+        lines = (line for line in whole_lines if line.startswith("{"))
         fields = (json.loads(line)["fields"] for line in lines)
         return next((found for found in fields if found["message"].startswith(message)), None)
 
