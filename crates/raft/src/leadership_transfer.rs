@@ -4,14 +4,18 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use keystead_types::NodeId;
+use openraft::async_runtime::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use crate::membership::refused;
 use crate::node_core::Core;
-use crate::requests::{MemberInfo, MembershipChangeError, MembershipStatus};
+use crate::requests::{MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus};
 use crate::traits::ConnectionPurpose;
 
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSFER_ATTEMPTS: usize = 3;
+/// In this time, all members hear from a new leader and answer it.
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// However slow elections are, a node must stop before its supervisor kills it.
 const TRANSFER_BEFORE_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for asking a member whether it is healthy enough to lead.
@@ -19,12 +23,34 @@ const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
+    /// Asks the leader for a transfer. A busy target can lose its election, so this asks the winner again.
+    pub(crate) async fn request_transfer(
+        &self,
+        to: Option<NodeId>,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        for _ in 0..TRANSFER_ATTEMPTS {
+            let vote = self.log.vote();
+            let result = self.send_to_leader(MembershipChange::TransferLeader(to)).await;
+            if !matches!(result, Err(MembershipChangeError::NoLeader { leader: Some(_) })) {
+                return result;
+            }
+            sleep(RETRY_DELAY + self.latencies.step()).await;
+            let has_seen_election = self.log.vote() != vote;
+            if !has_seen_election {
+                return result;
+            }
+        }
+        refused(format!("the chosen member has lost {TRANSFER_ATTEMPTS} elections in a row"))
+    }
+
+    /// On the leader, makes one attempt. If the wrong member wins, the error `NoLeader` names it.
     pub(crate) async fn transfer_leadership_to(
         &self,
         to: Option<NodeId>,
     ) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         let is_voter = |id: NodeId| membership.voter_ids().any(|voter| voter == id.0);
+        let is_wanted = |leader: NodeId| to.map_or(leader != self.node_id, |to| leader == to);
         let to = match to {
             Some(id) if id == self.node_id => return Ok(MembershipStatus::Voter),
             Some(id)
@@ -40,15 +66,23 @@ impl Core {
             Some(id) => return refused(format!("node {id} has no vote and cannot lead")),
             None => self.choose_successor().await?,
         };
+        let vote = self.server_metrics.borrow_watched().vote;
         let stopped = |_| MembershipChangeError::NoLeader { leader: None };
         self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
         let moved = async {
-            while self.leader().is_none_or(|(leader, _)| leader == self.node_id) {
-                sleep(POLL_INTERVAL).await;
+            loop {
+                let has_seen_election = self.server_metrics.borrow_watched().vote != vote;
+                match self.leader() {
+                    Some((leader, _)) if has_seen_election || leader != self.node_id => {
+                        return leader;
+                    }
+                    _ => sleep(POLL_INTERVAL).await,
+                }
             }
         };
         match timeout(TRANSFER_TIMEOUT + self.election_grace.extra_election_time(), moved).await {
-            Ok(()) => Ok(MembershipStatus::Voter),
+            Ok(leader) if is_wanted(leader) => Ok(MembershipStatus::Voter),
+            Ok(leader) => Err(MembershipChangeError::NoLeader { leader: Some(leader) }),
             Err(_) => Err(MembershipChangeError::OutcomeUnknown(format!(
                 "this node has not seen node {to} take the leadership over in time"
             ))),
@@ -60,7 +94,7 @@ impl Core {
         if !self.is_leader() || self.leads_as_sole_voter() {
             return;
         }
-        match timeout(TRANSFER_BEFORE_STOP_TIMEOUT, self.transfer_leadership_to(None)).await {
+        match timeout(TRANSFER_BEFORE_STOP_TIMEOUT, self.request_transfer(None)).await {
             Ok(Ok(_)) => tracing::info!("transferred leadership"),
             Ok(Err(error)) => tracing::warn!(%error, "failed to transfer leadership"),
             Err(error) => tracing::warn!(%error, "failed to transfer leadership"),

@@ -33,6 +33,16 @@ impl Core {
         &self,
         change: MembershipChange,
     ) -> Result<MembershipStatus, MembershipChangeError> {
+        match change {
+            MembershipChange::TransferLeader(to) => self.request_transfer(to).await,
+            _ => self.send_to_leader(change).await,
+        }
+    }
+
+    pub(crate) async fn send_to_leader(
+        &self,
+        change: MembershipChange,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         match self.leader() {
             Some((id, _)) if id == self.node_id => self.change_membership_as_leader(change).await,
             Some((id, member)) => self.forward_change(id, &member, change).await,

@@ -68,6 +68,21 @@ fn leadership_moves_to_the_chosen_member_while_it_syncs() {
 }
 
 #[test]
+fn a_transfer_is_repeated_if_its_target_stalls() {
+    for_each_seed(&[0, 900, 0], async |world| {
+        let old = leader(world);
+        assert!(try_create_account(world, 1, &old).await);
+        sleep(5 * POLL_INTERVAL).await;
+        world.hosts[1].set_extra_sync_ms(0);
+        let term = old.node.status().term;
+        let transfer = MembershipChange::TransferLeader(Some(world.hosts[1].node_id()));
+        assert_eq!(old.node.change_membership(transfer).await, Ok(MembershipStatus::Voter));
+        assert_eq!(old.node.status().leader, Some(world.hosts[1].node_id()));
+        assert!(old.node.status().term > term + 1, "the first attempt has succeeded");
+    });
+}
+
+#[test]
 fn a_membership_change_waits_for_the_first_commit_of_its_leader() {
     for_each_seed(&[250; 3], async |world| {
         world.crash(0);
