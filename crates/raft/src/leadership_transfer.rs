@@ -53,10 +53,7 @@ impl Core {
         let is_wanted = |leader: NodeId| to.map_or(leader != self.node_id, |to| leader == to);
         let to = match to {
             Some(id) if id == self.node_id => return Ok(MembershipStatus::Voter),
-            Some(id)
-                if is_voter(id)
-                    && (!self.is_alive(id.0) || self.ask_for_health(id).await.is_none()) =>
-            {
+            Some(id) if is_voter(id) && !self.is_responsive(id).await => {
                 return refused(format!("node {id} does not answer and cannot lead"));
             }
             Some(id) if self.has_diverged(id).await => {
@@ -137,6 +134,17 @@ impl Core {
             }
         }
         refused("no other voter is alive".into())
+    }
+
+    /// Whether a member answers, also to heartbeats. A new leader may have to wait for the first one.
+    async fn is_responsive(&self, id: NodeId) -> bool {
+        let heartbeat = async {
+            while !self.is_alive(id.0) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        self.ask_for_health(id).await.is_some()
+            && timeout(MEMBER_INFO_TIMEOUT, heartbeat).await.is_ok()
     }
 
     fn other_live_voters(&self) -> Vec<NodeId> {
