@@ -286,8 +286,8 @@ class TestCalls:
         before = len(trail(node))
         done = command(cluster, node, operator, "cluster", "remove", "nobody")
         assert done.returncode == 1 and 'no member is named "nobody"' in done.stderr
-        _check, handover, started, record = trail(node)[before:]
-        assert handover["eventName"] == "HandOverAuditTrail"
+        check, handover, started, record = trail(node)[before:]
+        assert check["eventName"] == handover["eventName"] == "HandOverAuditTrail"
         assert "keysteadStarted" in started["additionalEventData"] and "errorCode" in record
         assert (record["eventName"], record["sourceIPAddress"]) == ("Remove", "127.0.0.1")
 

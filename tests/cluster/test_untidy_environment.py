@@ -241,6 +241,7 @@ def test_decrypt_looks_for_replicas_in_the_clusters_region(machine, tmp_path, de
     encrypted = shell.run(binary(), f"encrypt --key {key}", PLAINTEXT).stdout
     default_address.kept = []
     assert shell.run(binary(), "decrypt", encrypted).stdout == PLAINTEXT
+    assert any(key.encode() in sent for sent, _ in default_address.kept)
     assert not any(b"arn:aws:kms:eu-west-1" in sent for sent, _ in default_address.kept)
 
 
