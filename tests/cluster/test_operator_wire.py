@@ -205,12 +205,6 @@ class TestElsewhere:
         assert status == grpc.StatusCode.UNIMPLEMENTED
 
 
-def lasting_fields(text):
-    """Parses JSON without the fields that a cluster's own work changes between two calls."""
-    changing = {"Matched", "StateDigest", "InMajority"}
-    return json.loads(text, object_hook=lambda one: {key: one[key] for key in one.keys() - changing})
-
-
 class TestCalls:
     """What operators do from elsewhere, under their names."""
 
@@ -242,8 +236,13 @@ class TestCalls:
         node = cluster.nodes[0]
         commands = {("account", "list"): "ListAccounts", ("cluster", "status"): "Members"}
         for words, event in commands.items():
-            told, record = done(node, operator, *words, "--output", "json")
-            assert lasting_fields(told) == lasting_fields(node.done(*words, "--output", "json"))
+            # The cluster's own work can move the log between the two calls.
+            for _ in range(10):
+                told, record = done(node, operator, *words, "--output", "json")
+                on_socket = json.loads(node.done(*words, "--output", "json"))
+                if json.loads(told) == on_socket:
+                    break
+            assert json.loads(told) == on_socket
             assert record["eventName"] == event
             assert record["userIdentity"]["principalId"] == f"operator:{NAME}"
 
