@@ -68,7 +68,10 @@ def test_certificates_and_the_domain_key_are_replaced_in_time(tmp_path):
         before, epoch = certificates(), root_status(cluster.nodes[0])["DomainKeyEpoch"]
         clock.write_text(f"{int(A_MONTH.total_seconds())}\n")
         eventually(lambda: not certificates() & before, RENEWED_SECONDS, cluster.describe)
-        assert root_status(cluster.nodes[0])["DomainKeyEpoch"] == epoch + 1
+        # The leader replaces the domain key, which may be later than the renewals.
+        eventually(
+            lambda: root_status(cluster.nodes[0])["DomainKeyEpoch"] == epoch + 1, RENEWED_SECONDS, cluster.describe
+        )
         # The others take the new ones.
         cluster.nodes[0].restart()
 
