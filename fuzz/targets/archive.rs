@@ -7,13 +7,16 @@
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 #![allow(dead_code, reason = "the target uses only a part of these files")]
 
+// The files of the archive find the format of backups under this name.
+extern crate self as keystead_lifecycle;
+
 #[path = "../../crates/lifecycle/src/backup/format.rs"]
 mod backup;
-#[path = "../../crates/lifecycle/src/archive/names.rs"]
+#[path = "../../crates/backups/src/archive/names.rs"]
 mod names;
-#[path = "../../crates/lifecycle/src/archive/replay.rs"]
+#[path = "../../crates/backups/src/archive/replay.rs"]
 mod replay;
-#[path = "../../crates/lifecycle/src/archive/segment.rs"]
+#[path = "../../crates/backups/src/archive/segment.rs"]
 mod segment;
 
 use std::collections::BTreeSet;

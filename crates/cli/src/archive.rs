@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
+use keystead_backups::archive::{ArchiveReader, ReadOptions, Restored};
+use keystead_backups::backup_search::find_archive;
+use keystead_backups::destination::CopyDestination;
 use keystead_config::Config;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal};
-use keystead_lifecycle::archive::{ArchiveReader, ReadOptions, Restored};
-use keystead_lifecycle::backup::CopyDestination;
-use keystead_lifecycle::backup_search::find_archive;
 use keystead_state::View;
 
 use crate::output::escape_controls;

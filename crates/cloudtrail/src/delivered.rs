@@ -14,10 +14,10 @@ use keystead_audit_store::{
     log_file_to_lines,
 };
 use keystead_crypto::digest::sha256;
-use keystead_lifecycle::backup::S3Location;
-use keystead_lifecycle::s3::Bucket;
 use keystead_state::View;
 use keystead_state::proto::{DeliveryRecord, DigestLink};
+use keystead_storage::S3Location;
+use keystead_storage::s3::Bucket;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::Value;
 use tokio::sync::OnceCell;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use keystead_audit::AuditTrail;
 use keystead_audit_store::Store;
-use keystead_lifecycle::backup::S3Location;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
+use keystead_storage::S3Location;
 use keystead_types::AccountId;
 use tokio::sync::Semaphore;
 

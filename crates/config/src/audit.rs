@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_audit::{Rotation, UNBOUNDED_FILE_WARNING};
-use keystead_lifecycle::backup::{CopyDestination, S3Location};
+use keystead_backups::destination::CopyDestination;
 use keystead_oidc::parse_secure_url;
+use keystead_storage::S3Location;
 
 use crate::read::{SettingsReader, parse_duration, parse_size};
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_lifecycle::backup::CopyDestination;
+use keystead_backups::destination::CopyDestination;
 use keystead_oidc::parse_secure_url;
 
 use crate::read::{SettingsReader, expand_home, parse_duration};

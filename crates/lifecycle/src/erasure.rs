@@ -3,17 +3,13 @@
 //! Rewriting the disk costs as much for one key as for many. A node therefore waits for half of the
 //! erasure deadline (`erase_within`), and then erases all material deleted so far in one pass.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use keystead_raft::EraseError;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
+use keystead_state::View;
 use keystead_state::proto::{self, command};
-use keystead_state::{MaterialDeletion, View};
-
-use crate::backup_folder::BackupDir;
-use crate::maintenance::MaintenanceSettings;
-use crate::recovery::leftover_data;
 
 /// How often to check for material to erase.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,24 +60,6 @@ fn is_erasure_due(server: &RegionServer, view: &View, erase_within: Duration) ->
     metrics::gauge!("keystead_erasure_pending_seconds", "region" => server.name().to_string())
         .set(age.unwrap_or_default().as_secs_f64());
     age.is_some_and(|age| age >= erase_within / 2)
-}
-
-/// Lists this node's copies of the state that may still hold key material that was deleted:
-/// older backups, archives that begin earlier, and all data that a recovery left behind.
-pub fn state_copies_before(
-    server: &RegionServer,
-    maintenance: &MaintenanceSettings,
-    deletion: &MaterialDeletion,
-) -> Vec<String> {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_millis(deletion.at.0);
-    let MaintenanceSettings { data_dir, backups: schedule, archive, .. } = maintenance;
-    let folder = schedule.as_ref().and_then(|schedule| BackupDir::for_node(server, schedule));
-    let backups = folder.into_iter().flat_map(|folder| folder.backups_before(time));
-    let former = data_dir.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
-    let own = backups.chain(former).map(|path| path.display().to_string());
-    let copies = schedule.iter().flat_map(|schedule| &schedule.copy_destinations);
-    let archives = archive.iter().flat_map(|it| it.copies_before(&server.view(), deletion.index));
-    own.chain(copies.flat_map(|place| place.backups_before(time))).chain(archives).collect()
 }
 
 async fn erase(server: &RegionServer, through: u64) -> Result<(), ErasureError> {

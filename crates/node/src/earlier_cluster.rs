@@ -12,9 +12,9 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use keystead_audit::AuditTrail;
 use keystead_audit_store::{LogName, Position, Record, Store, split_lines};
+use keystead_backups::archive::find_archives;
+use keystead_backups::backup_search::{directory_has_backups, has_backups};
 use keystead_config::Config;
-use keystead_lifecycle::archive::find_archives;
-use keystead_lifecycle::backup_search::{directory_has_backups, has_backups};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PLAIN_FILE_HEAD_BYTES: u64 = 1 << 20;

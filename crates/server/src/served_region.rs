@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
+use keystead_backups::maintenance::MaintenanceSettings;
+use keystead_backups::{archive, backup_copies, scheduled_backups};
 use keystead_cloudtrail::{CloudTrail, DeliveryOptions};
 use keystead_kms::{Kms, KmsOptions};
 use keystead_lifecycle::cluster::Enrolment;
 use keystead_lifecycle::issuer_keys::FileJwksStore;
-use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_lifecycle::seals::PreparedChanges;
-use keystead_lifecycle::{
-    archive, backup_copies, erasure, key_stores, scheduled_backups, scheduler,
-};
+use keystead_lifecycle::{erasure, key_stores, scheduler};
 use keystead_peers::PeerExchange;
 use keystead_region::region::RegionServer;
 

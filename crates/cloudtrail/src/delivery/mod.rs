@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use keystead_audit_store::{DISORDER_SECONDS, LogName, Position, Record, Span, Store};
 use keystead_crypto::material::KeyMaterial;
-use keystead_lifecycle::s3::Bucket;
 use keystead_region::clock;
 use keystead_state::proto::{DeliveryRecord, ReportDelivery, command};
+use keystead_storage::s3::Bucket;
 use keystead_types::{AccountId, UnixMillis};
 use metrics::{counter, gauge};
 use serde_json::Value;

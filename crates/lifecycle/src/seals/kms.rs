@@ -17,7 +17,7 @@ use tokio::runtime::Builder;
 use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
 
-use crate::aws_defaults::aws_defaults;
+use keystead_storage::aws_defaults::aws_defaults;
 
 /// The encryption context entry that holds the seal's id, so that the other KMS logs the id.
 const ENCRYPTION_CONTEXT_KEY: &str = "keystead:seal";

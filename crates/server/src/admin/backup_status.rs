@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use keystead_admin_api::proto;
-use keystead_lifecycle::archive::ArchivePlace;
-use keystead_lifecycle::backup::CopyStatus;
-use keystead_lifecycle::backup_folder::backup_ages;
+use keystead_backups::archive::ArchivePlace;
+use keystead_backups::backup_folder::backup_ages;
+use keystead_backups::destination::CopyStatus;
 use keystead_state::View;
 use tonic::Status;
 

@@ -1,8 +1,8 @@
 //! Reports where copies of deleted key material may remain.
 
 use keystead_admin_api::proto;
-use keystead_lifecycle::erasure::state_copies_before;
-use keystead_lifecycle::maintenance::MaintenanceSettings;
+use keystead_backups::maintenance::MaintenanceSettings;
+use keystead_backups::state_copies::state_copies_before;
 use keystead_types::{KeyArn, KeyId};
 
 use super::{ExplainError, Explainer};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use keystead_lifecycle::archive::{ArchiveFolder, ArchiveId, ArchiveReader, ReadOptions};
+use keystead_backups::archive::{ArchiveFolder, ArchiveId, ArchiveReader, ReadOptions};
 use keystead_state::View;
 use keystead_types::{Incarnation, KeyId, MaterialId};
 use tokio::time::Instant;

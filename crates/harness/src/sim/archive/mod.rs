@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use judge::Judge;
-use keystead_lifecycle::archive::{ArchivePlace, Retention, write_forever};
+use keystead_backups::archive::{ArchivePlace, Retention, write_forever};
 use keystead_state::proto::command::Operation;
 use keystead_state::{CLUSTER_VERSION, View, proto};
 use keystead_types::KeyId;
