@@ -52,6 +52,7 @@ impl Author<'_> {
             time_ms: 0,
             leap_ms: 0,
             set_back_ms: 0,
+            tenure: 0,
             principal: principal.author_arn(),
             user_id: principal.underlying_user_id().unwrap_or_default().to_owned(),
             access_key_id: self

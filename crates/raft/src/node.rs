@@ -150,6 +150,7 @@ impl Node {
                 cluster_identity: format.cluster_identity(),
                 own_member: options.member,
                 max_cluster_version: options.max_cluster_version,
+                tenure_seed: OnceLock::new(),
                 ca_rotation_step: AtomicU64::new(0),
                 server_metrics: raft.server_metrics(),
                 raft,

@@ -73,6 +73,8 @@ pub(crate) struct Core {
     pub(crate) read_index_rounds: Arc<RoundQueue<u64>>,
     pub(crate) settled_leadership: SettledLeadership,
     pub(crate) proposals: ProposalQueue,
+    /// A random number of this process, from which the ids of its tenures are derived.
+    pub(crate) tenure_seed: OnceLock<u64>,
     pub(crate) propose_timeout: Duration,
     /// Held from the check of an operator's membership change until its end.
     pub(crate) membership_change_lock: tokio::sync::Mutex<()>,

@@ -155,6 +155,7 @@ impl Core {
         let can_leap = self.clock.test_offset_ms() == 0;
         (command.time_ms, command.set_back_ms) = (time.0, clock.set_back_ms);
         command.leap_ms = if can_leap { self.time.leap_ms(time, self.clock.boottime()) } else { 0 };
+        command.tenure = self.tenure_id()?;
         let proposal = self.encrypt(&command)?;
         let _kept = self.codec.own_commands.keep(proposal.clone(), command);
         self.proposals.write(proposal, self.clock.monotonic() + limit).await
@@ -174,6 +175,18 @@ impl Core {
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();
         ask(&self.time, own, voters, clock, self.clock.test_offset_ms(), self.clock.boottime())
+    }
+
+    /// Returns an id that differs in each term, and in each process that starts on this disk or on a
+    /// copy of it.
+    fn tenure_id(&self) -> Result<u64, ProposeError> {
+        let mut random = [0; 8];
+        if self.tenure_seed.get().is_none() {
+            self.entropy.fill(&mut random).map_err(|_| ProposeError::EncryptionFailed)?;
+        }
+        let seed = self.tenure_seed.get_or_init(|| u64::from_be_bytes(random));
+        let term = self.log.vote().map_or(0, |vote| vote.leader_id.term);
+        Ok(seed.wrapping_add(term).max(1))
     }
 
     fn encrypt(&self, command: &Command) -> Result<Proposal, ProposeError> {

@@ -22,6 +22,7 @@ mod key_events;
 mod key_ref;
 mod key_stores;
 mod large_map;
+mod lineage;
 mod loader;
 mod model;
 mod quotas;
@@ -45,8 +46,8 @@ pub mod proto {
 
 pub use apply::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
-    TRAILS_VERSION, UnknownCommand, apply, preview_key, required_version,
+    IAM_CONDITIONS_VERSION, LINEAGE_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION,
+    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, UnknownCommand, apply, preview_key, required_version,
 };
 pub use audit::{Audit, RESTORE_ORIGIN};
 pub use differences::Difference;
@@ -54,6 +55,7 @@ pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
 pub use key_events::{key_events, may_cause_key_events};
 pub use key_stores::{Backend, KeyStore, KeyStores};
+pub use lineage::{IncarnationClaim, Lineage};
 pub use loader::{LOAD_PHASES, ParsedRow, RowParser, ViewLoader};
 pub use model::{
     AccessKey, Account, Alias, ClockLeap, ClockLeaps, DiscardedChanges, DomainKey, Grant,

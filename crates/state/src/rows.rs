@@ -54,6 +54,8 @@ pub(crate) const UNARCHIVED_MATERIAL: u8 = 0x34;
 pub(crate) const TRAIL: u8 = 0x35;
 pub(crate) const DELIVERY: u8 = 0x36;
 pub(crate) const USAGE: u8 = 0x37;
+pub(crate) const LINEAGE: u8 = 0x38;
+pub(crate) const LAST_TENURE: u8 = 0x39;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]

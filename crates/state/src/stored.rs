@@ -35,7 +35,7 @@ pub(crate) struct RecordKind {
 }
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-const KINDS: [RecordKind; 33] = [
+const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -453,6 +453,22 @@ const KINDS: [RecordKind; 33] = [
             into.put_usage(rows::UsageRow::new(period, &record.key, &caller), &record);
             Some(())
         }),
+    },
+    RecordKind {
+        tag: rows::LINEAGE,
+        name: "lineage",
+        rows: |view| {
+            to_rows(view.lineage.record.as_deref(), |_| vec![rows::LINEAGE], Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|record| into.put_lineage(record))),
+    },
+    RecordKind {
+        tag: rows::LAST_TENURE,
+        name: "last tenure",
+        rows: |view| {
+            to_rows(view.lineage.last_tenure(), |_| vec![rows::LAST_TENURE], Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|tenure| into.put_last_tenure(tenure))),
     },
 ];
 

@@ -297,6 +297,8 @@ impl Writer<'_> {
             state_digest,
             landmarks: node.landmarks_through(last).await.into_iter().map(convert).collect(),
             sealed_roots: view.wrapped_root_keys().iter().cloned().map(Into::into).collect(),
+            ancestry: view.lineage().last_tenure().map(|_| view.lineage().ancestry().clone()),
+            last_tenure: view.lineage().last_tenure().copied(),
         };
         folder.write(&header.path, segment::encode(&header, entries, keyring)?).await?;
         self.set_end(Some(End { segment: name, time }));

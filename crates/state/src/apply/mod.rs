@@ -14,6 +14,7 @@ mod imports;
 mod key_stores;
 mod keys;
 mod last_use;
+mod lineage;
 mod managed_keys;
 mod policies;
 mod regions;
@@ -44,8 +45,8 @@ use crate::view::View;
 pub use keys::preview_key;
 pub use versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, STRICT_ARCHIVE_VERSION,
-    TRAILS_VERSION, required_version,
+    IAM_CONDITIONS_VERSION, LINEAGE_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION,
+    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, required_version,
 };
 
 #[derive(Debug)]
@@ -91,7 +92,11 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     }
     let audited = command.audit.as_ref().filter(|_| next.view.cluster_version() >= AUDIT_VERSION);
     let before = audited.filter(|_| may_cause_key_events(operation)).map(|_| next.view.clone());
-    let result = execute(&mut next, command, operation).unwrap_or_else(Refusal::into_result);
+    let result = execute(&mut next, command, operation);
+    if result.is_ok() {
+        lineage::record_change(&mut next, command, operation);
+    }
+    let result = result.unwrap_or_else(Refusal::into_result);
     let mut outcome = Outcome { result: Some(result), event_id: Vec::new() };
     if let Some(audited) = audited {
         audit::record_change(&mut next, (audited, operation), before.as_ref(), &mut outcome);
@@ -176,6 +181,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ReportDelivery(op) => trails::report_delivery(next, op),
         Operation::CountUsage(op) => usage::count(next, op),
         Operation::ConfirmTime(op) => clock::confirm(next, op),
+        Operation::ChooseHistory(op) => lineage::choose_history(next, op),
         Operation::RecordDrill(_) => cluster::record_drill(next),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),

@@ -54,6 +54,8 @@ const NAMED_KEYS_VERSION: u32 = 11;
 const VAULT_MATERIAL_VERSION: u32 = 11;
 /// From this cluster version, the state has the time of the last restore drill.
 const DRILL_VERSION: u32 = 11;
+/// From this cluster version, the state records which history it continues.
+pub const LINEAGE_VERSION: u32 = 12;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -74,6 +76,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateKey(op) if !op.alias.is_empty() => NAMED_KEYS_VERSION,
         Operation::AddVaultVersions(_) => VAULT_MATERIAL_VERSION,
         Operation::RecordDrill(_) => DRILL_VERSION,
+        Operation::ChooseHistory(_) => LINEAGE_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

@@ -4,6 +4,7 @@
 mod audit;
 mod iam;
 mod keys;
+mod lineage;
 mod regions;
 mod strict_archive;
 

@@ -26,6 +26,7 @@ use crate::forward_access_calls::ForwardedCalls;
 use crate::grant_index::GrantIndex;
 use crate::key_stores::KeyStores;
 use crate::large_map::{LargeMap, LargeSet};
+use crate::lineage::Lineage;
 use crate::model::{
     AccessKey, Account, Alias, ClockLeaps, Cluster, DomainKey, IdentityUse, Key, KeyUse, Policy,
     StoredCa, WrappedRootKey,
@@ -68,6 +69,7 @@ pub struct View {
     pub(crate) erasures: Erasures,
     pub(crate) audit: Audit,
     pub(crate) strict_archive: StrictArchive,
+    pub(crate) lineage: Lineage,
     pub(crate) forwarded_calls: ForwardedCalls,
     pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
@@ -203,6 +205,10 @@ impl View {
 
     pub fn strict_archive(&self) -> &StrictArchive {
         &self.strict_archive
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        &self.lineage
     }
 
     pub fn account(&self, id: AccountId) -> Option<&Account> {

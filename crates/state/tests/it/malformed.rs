@@ -257,6 +257,16 @@ fn any_operation() -> impl Strategy<Value = Operation> {
         1 => any_cluster_operation(),
         1 => due,
         1 => Just(Operation::RecordDrill(proto::RecordDrill {})),
+        1 => (0..3_u64, any::<u64>(), any::<bool>()).prop_map(|(incarnation, number, begins)| {
+            let origin = proto::IncarnationOrigin { incarnation, ..Default::default() };
+            let replaced =
+                proto::ReplacedIncarnation { incarnation, last_index: number, decision: number };
+            Operation::ChooseHistory(proto::ChooseHistory {
+                origin: begins.then_some(origin),
+                replaced: vec![replaced],
+                abandoned: vec![proto::Tenure { last_change: number, ..Default::default() }],
+            })
+        }),
         1 => (any::<u64>(), any::<bool>()).prop_map(|(time, resets)| match resets {
             true => Operation::ResetTime(proto::ResetTime { to_ms: time }),
             false => Operation::ConfirmTime(proto::ConfirmTime { through_ms: time }),

@@ -33,6 +33,7 @@ pub fn command(time_ms: u64, operation: Operation) -> Command {
         time_ms,
         leap_ms: 0,
         set_back_ms: 0,
+        tenure: 1,
         principal: "arn:aws:iam::111122223333:root".into(),
         access_key_id: String::new(),
         authorised_at: 0,
