@@ -7,8 +7,7 @@ use std::path::Path;
 
 use futures::future::BoxFuture;
 use keystead_lifecycle::backup::Backup;
-use keystead_storage::S3Location;
-use keystead_storage::s3::Bucket;
+use keystead_storage::{Location, S3Location, Storage};
 use keystead_types::Region;
 
 use crate::archive::{ArchiveReader, choose_archive, find_archives};
@@ -79,7 +78,7 @@ pub async fn find_archive(
     if place.s3().is_none() && !Path::new(place.location()).is_dir() {
         return Ok(None);
     }
-    choose_archive(find_archives(place, region, true).await?).await
+    choose_archive(find_archives(place.storage(), region, true).await?).await
 }
 
 /// Opens the backup at `place`. If that is a directory or a prefix, opens the Region's newest
@@ -95,9 +94,10 @@ async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result<Fou
         };
         return Ok(FoundBackup { contents: Box::new(File::open(&location)?), location });
     };
-    let whole_bucket = Bucket::open(&S3Location { prefix: String::new(), ..s3.clone() }).await?;
+    let whole_bucket =
+        Storage::open(&Location::S3(S3Location { prefix: String::new(), ..s3.clone() }));
     let exact = s3.prefix.trim_end_matches('/');
-    let paths = Bucket::open(s3).await?.list_paths().await?;
+    let paths = place.storage().list("", "", usize::MAX).await?;
     let (location, key) = if paths.is_empty() && !exact.is_empty() {
         (place.location().to_owned(), exact.to_owned())
     } else {
@@ -105,15 +105,15 @@ async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result<Fou
         (below(&path), format!("{}{path}", s3.prefix))
     };
     // The state must fit into memory anyway, and the data directory stays empty.
-    Ok(FoundBackup { location, contents: Box::new(Cursor::new(whole_bucket.read(&key).await?)) })
+    Ok(FoundBackup {
+        location,
+        contents: Box::new(Cursor::new(whole_bucket.read(&key, None).await?)),
+    })
 }
 
 /// Whether a place has scheduled backups of the Region, whichever cluster wrote them.
 pub async fn has_backups(place: &CopyDestination, region: &Region) -> io::Result<bool> {
-    match place.s3() {
-        Some(s3) => Ok(includes_backup(&Bucket::open(s3).await?.list_names().await?, region)),
-        None => directory_has_backups(Path::new(place.location()), region).await,
-    }
+    Ok(includes_backup(&place.storage().files("").await?, region))
 }
 
 pub async fn directory_has_backups(dir: &Path, region: &Region) -> io::Result<bool> {

@@ -4,14 +4,15 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use keystead_storage::S3Location;
+use keystead_storage::{Location, S3Location, Storage};
 use keystead_types::UnixMillis;
 
 /// A destination for copies of backups: a directory or an S3 bucket.
 #[derive(Debug, Clone)]
 pub struct CopyDestination {
     location: String,
-    s3: Option<S3Location>,
+    parsed: Location,
+    storage: Storage,
     last_listing: Arc<Mutex<LastListing>>,
 }
 
@@ -44,17 +45,17 @@ pub struct CopyStatus {
 impl CopyDestination {
     /// Parses `s3://BUCKET/PREFIX` or the path of a directory.
     pub fn parse(text: String, region: Option<String>, endpoint: Option<String>) -> Option<Self> {
-        let s3 = match text.strip_prefix("s3://") {
-            None => None,
-            Some(place) => {
-                let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
-                let prefix = prefix.trim_matches('/');
-                let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-                let bucket = Some(bucket.to_owned()).filter(|bucket| !bucket.is_empty())?;
-                Some(S3Location { bucket, prefix, region, endpoint })
-            }
-        };
-        Some(Self { location: text, s3, last_listing: Arc::default() })
+        let parsed = Location::parse(&text, region, endpoint)?;
+        let storage = Storage::open(&parsed).named(&text);
+        Some(Self { location: text, parsed, storage, last_listing: Arc::default() })
+    }
+
+    pub fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
+    pub fn parsed(&self) -> &Location {
+        &self.parsed
     }
 
     pub fn location(&self) -> &str {
@@ -62,7 +63,10 @@ impl CopyDestination {
     }
 
     pub fn s3(&self) -> Option<&S3Location> {
-        self.s3.as_ref()
+        match &self.parsed {
+            Location::S3(s3) => Some(s3),
+            Location::Directory(_) => None,
+        }
     }
 
     /// Records the listing of the destination, or the error that prevented it.
@@ -111,7 +115,7 @@ impl CopyDestination {
 
 impl PartialEq for CopyDestination {
     fn eq(&self, other: &Self) -> bool {
-        self.location == other.location && self.s3 == other.s3
+        self.location == other.location && self.parsed == other.parsed
     }
 }
 

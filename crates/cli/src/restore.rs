@@ -131,7 +131,10 @@ async fn mention_archive_beside(config: &Config, backup: &Path) {
     let Some(Ok(place)) = backup.parent().map(|parent| archive::parse_place(config, parent)) else {
         return;
     };
-    if find_archives(&place, &config.region, false).await.is_ok_and(|found| !found.is_empty()) {
+    if find_archives(place.storage(), &config.region, false)
+        .await
+        .is_ok_and(|found| !found.is_empty())
+    {
         eprint_line(&format!(
             "warning: {place} also has an archive. Name that place to get the changes after this backup."
         ));

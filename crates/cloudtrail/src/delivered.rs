@@ -16,11 +16,9 @@ use keystead_audit_store::{
 use keystead_crypto::digest::sha256;
 use keystead_state::View;
 use keystead_state::proto::{DeliveryRecord, DigestLink};
-use keystead_storage::S3Location;
-use keystead_storage::s3::Bucket;
+use keystead_storage::{ErrorKind, Location, S3Location, Storage, StorageError};
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::Value;
-use tokio::sync::OnceCell;
 
 /// How long one page reads, and how long it waits for one object.
 const READ_TIME: Duration = Duration::from_secs(3);
@@ -32,7 +30,7 @@ const MAX_CACHED_FILES: usize = 3;
 
 pub(crate) struct Delivered {
     location: S3Location,
-    bucket: OnceCell<Bucket>,
+    pub storage: Storage,
     cache: Mutex<Cache>,
 }
 
@@ -51,11 +49,8 @@ struct Digest {
 
 impl Delivered {
     pub fn new(location: S3Location) -> Self {
-        Self { location, bucket: OnceCell::new(), cache: Mutex::default() }
-    }
-
-    pub async fn bucket(&self) -> io::Result<&Bucket> {
-        self.bucket.get_or_try_init(|| Bucket::open(&self.location)).await
+        let storage = Storage::open(&Location::S3(location.clone())).for_node();
+        Self { location, storage, cache: Mutex::default() }
     }
 
     /// Adds to the members' page what S3 has of `missing`, and the rest as gaps. Without a redaction it
@@ -243,12 +238,17 @@ impl Delivered {
         }
         let name = link.object.strip_prefix(&self.location.prefix);
         let name = name.ok_or_else(|| io::Error::other("audit.deliver_to has changed"))?;
-        let reading = async { self.bucket().await?.read_head(name, MAX_OBJECT_BYTES).await };
+        let reading = self.storage.read(name, Some(MAX_OBJECT_BYTES));
         let read = tokio::time::timeout(OBJECT_TIMEOUT, reading).await;
-        let read = read.unwrap_or_else(|_| Err(io::Error::other("it does not answer")));
-        read.inspect_err(|error| {
-            *outage = Some(error.to_string()).filter(|text| !text.starts_with("NoSuchKey"))
-        })
+        let error = match read {
+            Ok(Ok(bytes)) => return Ok(bytes),
+            Ok(Err(error)) => error,
+            Err(_) => StorageError::new(ErrorKind::NoAnswer, "it does not answer"),
+        };
+        if !matches!(error.kind(), ErrorKind::Missing | ErrorKind::Unreadable) {
+            *outage = Some(error.to_string());
+        }
+        Err(error.into())
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {

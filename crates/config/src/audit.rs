@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_audit::{Rotation, UNBOUNDED_FILE_WARNING};
-use keystead_backups::destination::CopyDestination;
 use keystead_oidc::parse_secure_url;
-use keystead_storage::S3Location;
+use keystead_storage::{Location, S3Location};
 
 use crate::read::{SettingsReader, parse_duration, parse_size};
 
@@ -145,10 +144,9 @@ fn read_delivery(read: &SettingsReader) -> Result<Option<(S3Location, Duration)>
     }
     // Other stores than AWS's need some Region for the signature, but do not care which.
     let region = region.or_else(|| endpoint.as_ref().map(|_| "us-east-1".to_owned()));
-    let location =
-        CopyDestination::parse(place.clone(), region, endpoint).and_then(|to| to.s3().cloned());
-    let location = location
-        .with_context(|| format!("audit.deliver_to: {place:?} is not s3://BUCKET/PREFIX"))?;
+    let Some(Location::S3(location)) = Location::parse(&place, region, endpoint) else {
+        bail!("audit.deliver_to: {place:?} is not s3://BUCKET/PREFIX");
+    };
     let interval = read
         .parse_with("audit", "deliver_every", parse_duration)?
         .unwrap_or(DEFAULT_DELIVERY_INTERVAL);

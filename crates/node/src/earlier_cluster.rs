@@ -38,8 +38,9 @@ pub(crate) async fn find(config: &Config, audit: Arc<AuditTrail>) -> Option<Stri
             searches.push(look_for("backups", place, has_backups(place, &config.region)).boxed());
         }
         for place in &backups.archive_destinations {
-            let search =
-                async { Ok(!find_archives(place, &config.region, false).await?.is_empty()) };
+            let search = async {
+                Ok(!find_archives(place.storage(), &config.region, false).await?.is_empty())
+            };
             searches.push(look_for("an archive", place, search).boxed());
         }
     }

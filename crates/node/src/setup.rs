@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use keystead_backups::archive::{Archive, ArchivePlace, Retention, open_place};
+use keystead_backups::archive::{Archive, ArchivePlace, Retention};
 use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::schedule::Schedule;
 use keystead_cloudtrail::DeliveryOptions;
@@ -132,9 +132,8 @@ pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<
 fn archive(config: &BackupConfig) -> Option<Archive> {
     let retention = Retention { base_interval: config.interval, bases: config.keep };
     let places = config.archive_destinations.iter();
-    let places = Vec::from_iter(
-        places.map(|it| ArchivePlace::new(it.to_string(), open_place(it), retention)),
-    );
+    let places =
+        Vec::from_iter(places.map(|it| ArchivePlace::new(it.storage().clone(), retention)));
     (!places.is_empty()).then_some(Archive { is_strict: config.archives_before_use, places })
 }
 

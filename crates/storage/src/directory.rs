@@ -1,22 +1,26 @@
-//! A directory as a place. It is never created, so that an unmounted disk is noticed.
+//! The driver for a directory. The directory is never created, so that an unmounted disk is noticed.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, DirEntry, File, FileType};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
 
-use crate::place::Place;
+use crate::driver::{Contents, Download, Driver, ListRequest, Page, ReadRequest};
+use crate::error::{ErrorKind, Result, StorageError};
 
 /// Ends the name of a file that is not complete.
 pub const DRAFT_SUFFIX: &str = ".part";
 /// A file server that hangs keeps a thread for each call, also after the caller's timeout.
 const MAX_THREADS: usize = 8;
+/// One request reads at most this much, so that its timeout need not depend on the file's size.
+const MAX_READ_BYTES: u64 = 1 << 20;
 
-pub struct Directory {
+pub(crate) struct Directory {
     root: PathBuf,
     threads: Arc<Semaphore>,
 }
@@ -30,92 +34,160 @@ impl Directory {
         &self,
         path: &str,
         work: impl FnOnce(&Path, &str) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        let thread = Arc::clone(&self.threads).acquire_owned().await.map_err(io::Error::other)?;
-        let (root, path) = (self.root.clone(), path.to_owned());
+    ) -> Result<T> {
+        let thread =
+            Arc::clone(&self.threads).acquire_owned().await.map_err(StorageError::other)?;
+        let root = self.root.clone();
+        let path = path.to_owned();
         let running = tokio::task::spawn_blocking(move || {
             let _thread = thread;
-            work(&root, &path)
+            let own_uid = rustix::process::geteuid().as_raw();
+            work(&root, &path).map_err(|error| explain(&error, &root.join(path), own_uid))
         });
-        running.await?
+        running.await.map_err(StorageError::other)?
     }
 }
 
 #[async_trait]
-impl Place for Directory {
-    async fn list(&self, folder: &str, after: &str, limit: usize) -> io::Result<Vec<String>> {
-        let (after, mut found) = (after.to_owned(), Vec::new());
+impl Driver for Directory {
+    async fn list(&self, request: &ListRequest<'_>) -> Result<Page> {
+        let ListRequest { is_recursive, limit, .. } = *request;
+        let after = request.after.to_owned();
         let list = move |root: &Path, folder: &str| {
-            collect_files(root, folder, (&after, limit), &mut found).map(|()| found)
+            let mut page = Page::default();
+            if is_recursive {
+                collect_files(root, folder, &after, limit, &mut page.files)?;
+            } else {
+                let paths = paths_in(root, folder)?.into_iter();
+                (page.folders, page.files) = paths.partition(|path| path.ends_with('/'));
+            }
+            Ok(page)
         };
-        self.run(folder, list).await
+        self.run(request.folder, list).await
     }
 
-    async fn folders(&self, folder: &str) -> io::Result<Vec<String>> {
-        let names = self.run(folder, names_in).await?;
-        Ok(names.iter().filter_map(|name| name.strip_suffix('/')).map(str::to_owned).collect())
-    }
-
-    async fn read(&self, path: &str, limit: Option<u64>) -> io::Result<Vec<u8>> {
+    async fn read(&self, request: &ReadRequest<'_>) -> Result<Download> {
+        if request.version.is_some() {
+            return Err(StorageError::new(ErrorKind::Missing, "a directory has no versions"));
+        }
+        let start = request.start;
+        let length = MAX_READ_BYTES.min(request.end.unwrap_or(u64::MAX) - start);
         let read = move |root: &Path, path: &str| {
+            let mut file = File::open(root.join(path))?;
+            let metadata = file.metadata()?;
             let mut bytes = Vec::new();
-            File::open(root.join(path))?.take(limit.unwrap_or(u64::MAX)).read_to_end(&mut bytes)?;
-            Ok(bytes)
+            file.seek(SeekFrom::Start(start))?;
+            file.take(length).read_to_end(&mut bytes)?;
+            let tag = Some(format!("{} {:?}", metadata.len(), metadata.modified()?));
+            Ok(Download { start, file_length: Some(metadata.len()), tag, ..Download::whole(bytes) })
         };
-        self.run(path, read).await
+        self.run(request.path, read).await.map_err(|error| match error.kind() {
+            ErrorKind::Missing => error,
+            _ => StorageError::new(ErrorKind::Unreadable, error),
+        })
     }
 
-    async fn write(&self, path: &str, bytes: Vec<u8>) -> io::Result<()> {
-        self.run(path, move |root, path| write_atomically(root, path, &bytes)).await
+    async fn write(
+        &self,
+        path: &str,
+        contents: &Contents,
+        metadata: &[(&str, &str)],
+    ) -> Result<()> {
+        if !metadata.is_empty() {
+            return Err(StorageError::other("a directory cannot keep the metadata of a file"));
+        }
+        let contents = contents.clone();
+        self.run(path, move |root, path| write_atomically(root, path, &contents)).await
     }
 
-    async fn remove(&self, path: &str) -> io::Result<()> {
+    async fn remove(&self, path: &str) -> Result<()> {
         let remove = |root: &Path, path: &str| {
-            let path = root.join(path);
-            remove_if_exists(&path)?;
-            // This fails unless the folder is empty.
-            drop(path.parent().map(fs::remove_dir));
+            remove_if_exists(&root.join(path))?;
+            if let Some((folder, _)) = path.rsplit_once('/') {
+                // This fails unless the folder is empty.
+                drop(fs::remove_dir(root.join(folder)));
+            }
             Ok(())
         };
         self.run(path, remove).await
     }
+
+    async fn real_path(&self) -> Result<Option<PathBuf>> {
+        self.run("", |root, _| fs::canonicalize(root).map(Some)).await
+    }
 }
 
-/// Returns the names in a folder, in order. Those of folders end with `/`.
-fn names_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
+/// Converts an error, and names the owner if the file or its nearest folder is another user's.
+pub(crate) fn explain(error: &io::Error, path: &Path, own_uid: u32) -> StorageError {
+    let kind = match error.kind() {
+        io::ErrorKind::NotFound => ErrorKind::Missing,
+        io::ErrorKind::AlreadyExists => ErrorKind::Exists,
+        io::ErrorKind::PermissionDenied => ErrorKind::Refused,
+        _ => ErrorKind::Other,
+    };
+    if kind != ErrorKind::Refused {
+        return StorageError::new(kind, error);
+    }
+    match path.ancestors().find_map(|path| Some((path, path.metadata().ok()?.uid()))) {
+        Some((path, owner)) if owner != own_uid => {
+            let message = format!(
+                "{error}: {} belongs to uid {owner}, but this process runs as uid {own_uid}. \
+                 Members that share a directory need the same uid",
+                path.display()
+            );
+            StorageError::new(kind, message)
+        }
+        _ => StorageError::new(kind, error),
+    }
+}
+
+/// Returns the paths of a folder's entries, in order. Those of folders end with `/`.
+fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(root.join(folder)) {
-        Err(error) if error.kind() == ErrorKind::NotFound && root.is_dir() => return Ok(Vec::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && root.is_dir() => {
+            return Ok(Vec::new());
+        }
         entries => entries?,
     };
-    let mut names = Vec::new();
+    let mut paths = Vec::new();
     for entry in entries {
         let entry = entry?;
-        let follow = |kind: fs::FileType| match kind.is_symlink() {
-            true => entry.path().metadata().map(|target| target.file_type()),
-            false => Ok(kind),
-        };
-        match (entry.file_type().and_then(follow), entry.file_name().into_string()) {
-            (Ok(kind), Ok(name)) if kind.is_dir() => names.push(name + "/"),
-            (Ok(kind), Ok(name)) if kind.is_file() => names.push(name),
+        // All names that Keystead writes are UTF-8.
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        let unknown =
+            |error| io::Error::other(format!("cannot read the type of {folder}{name}: {error}"));
+        match type_of(&entry).map_err(unknown)? {
+            Some(kind) if kind.is_dir() => paths.push(format!("{folder}{name}/")),
+            Some(kind) if kind.is_file() => paths.push(format!("{folder}{name}")),
             _ => {}
         }
     }
-    names.sort_unstable();
-    Ok(names)
+    paths.sort_unstable();
+    Ok(paths)
+}
+
+/// Follows links. Returns `None` if another member has just removed or renamed the entry.
+fn type_of(entry: &DirEntry) -> io::Result<Option<FileType>> {
+    match entry.file_type() {
+        Ok(kind) if kind.is_symlink() => Ok(Some(entry.path().metadata()?.file_type())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        kind => kind.map(Some),
+    }
 }
 
 fn collect_files(
     root: &Path,
     folder: &str,
-    (after, limit): (&str, usize),
+    after: &str,
+    limit: usize,
     found: &mut Vec<String>,
 ) -> io::Result<()> {
-    for path in names_in(root, folder)?.iter().map(|name| format!("{folder}{name}")) {
+    for path in paths_in(root, folder)? {
         if found.len() >= limit {
             break;
         }
         if path.ends_with('/') && (*path > *after || after.starts_with(&path)) {
-            collect_files(root, &path, (after, limit), found)?;
+            collect_files(root, &path, after, limit, found)?;
         } else if *path > *after {
             found.push(path);
         }
@@ -123,28 +195,44 @@ fn collect_files(
     Ok(())
 }
 
-fn write_atomically(root: &Path, path: &str, bytes: &[u8]) -> io::Result<()> {
+fn write_atomically(root: &Path, path: &str, contents: &Contents) -> io::Result<()> {
     let mut folder = root.to_owned();
     for name in Path::new(path).parent().into_iter().flatten() {
         match fs::create_dir(folder.join(name)) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             created => created.and_then(|()| File::open(&folder)?.sync_all())?,
         }
         folder.push(name);
     }
-    let draft = root.join(format!("{path}{DRAFT_SUFFIX}"));
+    if root.join(path).try_exists()? {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    let draft = root.join(match contents {
+        Contents::Bytes(_) => format!("{path}{DRAFT_SUFFIX}"),
+        // Several members may upload a backup of the same name at one time.
+        Contents::File { .. } => {
+            format!("{path}.{:x}{DRAFT_SUFFIX}", RandomState::new().hash_one(path))
+        }
+    });
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
-    let placed = written.and_then(|()| fs::rename(&draft, root.join(path)));
+    let placed = fill(&mut file, contents).and_then(|()| fs::rename(&draft, root.join(path)));
     // A partial file must not keep the disk full.
     placed.inspect_err(|_| drop(fs::remove_file(&draft)))?;
     File::open(folder)?.sync_all()
 }
 
+fn fill(file: &mut File, contents: &Contents) -> io::Result<()> {
+    match contents {
+        Contents::Bytes(bytes) => file.write_all(bytes)?,
+        Contents::File { path, .. } => io::copy(&mut File::open(path)?, file).map(drop)?,
+    }
+    file.sync_all()
+}
+
 /// Removes a file. Another member that shares the directory may already have removed it.
 pub fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
     }
 }

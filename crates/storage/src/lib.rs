@@ -1,15 +1,30 @@
 //! Storage locations: directories, and buckets of S3 or of compatible stores.
+//!
+//! ```text
+//! Location ─► Storage ─► Driver: a directory, S3, or memory
+//!               │          makes one attempt
+//!               └ timeouts, retries, the pace of requests, renewal of credentials
+//! ```
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "aws-sdk")]
 pub mod aws_defaults;
-mod bucket;
 mod directory;
+pub mod driver;
+mod error;
 mod location;
-mod place;
-pub mod s3;
+mod pace;
+mod retry;
+#[cfg_attr(not(feature = "s3"), path = "s3/absent.rs")]
+mod s3;
+mod storage;
+#[cfg(any(test, feature = "testkit"))]
+pub mod testkit;
+mod versions;
 
-pub use bucket::BucketPlace;
-pub use directory::{DRAFT_SUFFIX, Directory, remove_if_exists};
-pub use location::S3Location;
-pub use place::Place;
+pub use directory::{DRAFT_SUFFIX, remove_if_exists};
+pub use driver::{Driver, Operation};
+pub use error::{ErrorKind, StorageError};
+pub use location::{Location, S3Location};
+pub use storage::Storage;
+pub use versions::{VersionedFile, Versions};

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::end::Archiver;
-use super::folder::{ArchiveFolder, in_time, random_id};
+use super::folder::{ArchiveFolder, random_id};
 use super::names::{ArchiveId, BaseName, SegmentName};
 use super::settings::{ArchivePlace, Retention};
 use super::status::{Survey, Work};
@@ -97,7 +97,7 @@ pub async fn keep_bases(archiver: &Archiver<'_>, mut events: Receiver<BaseEvent>
 async fn survey(Archiver { place, folder, .. }: &Archiver<'_>) -> io::Result<()> {
     let segments = folder.page_of_segments("").await?;
     let paths = folder.base_paths().await?;
-    let folders = in_time(0, place.place.folders("")).await?;
+    let folders = place.place.folders("").await?;
     let states = paths.iter().filter_map(|path| BaseName::parse(finished(path)));
     let commands = segments.iter().filter_map(|path| SegmentName::parse(finished(path)));
     let earliest_index =

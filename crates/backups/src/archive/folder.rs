@@ -1,36 +1,34 @@
 //! The archive of one incarnation in one place. Paths start at its folder.
 
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
 
 use keystead_crypto::random;
-use keystead_storage::Place;
-use tokio::time::timeout;
+use keystead_storage::{Storage, Versions};
 
 use super::names::{ArchiveId, BASES, BaseName, SEGMENTS};
 use super::segment::HEAD_BYTES;
 
 /// How many segments one listing returns.
 pub const PAGE: usize = 1000;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A write also gets the time that it takes at this rate.
-const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
 
 #[derive(Clone)]
 pub struct ArchiveFolder {
     pub id: ArchiveId,
     /// The folder's absolute path or URL, for people.
     pub location: String,
-    place: Arc<dyn Place>,
+    storage: Storage,
     prefix: String,
 }
 
 impl ArchiveFolder {
     /// `prefix` leads from the place to the folder.
-    pub fn new(place: Arc<dyn Place>, of_place: &str, prefix: String, id: ArchiveId) -> Self {
-        let location = format!("{}/{prefix}", of_place.trim_end_matches('/'));
-        Self { id, location: location.trim_end_matches('/').to_owned(), place, prefix }
+    pub fn new(storage: Storage, prefix: String, id: ArchiveId) -> Self {
+        let location = format!("{}/{prefix}", storage.name().trim_end_matches('/'));
+        Self { id, location: location.trim_end_matches('/').to_owned(), storage, prefix }
+    }
+
+    pub fn storage(&self) -> &Storage {
+        &self.storage
     }
 
     pub(super) async fn list(
@@ -39,20 +37,30 @@ impl ArchiveFolder {
         after: &str,
         limit: usize,
     ) -> io::Result<Vec<String>> {
-        let paths = self.place.list(&self.path(folder), &self.path(after), limit).await?;
-        Ok(paths
-            .iter()
-            .filter_map(|path| path.strip_prefix(&self.prefix))
-            .map(str::to_owned)
-            .collect())
+        let paths = self.storage.list(&self.path(folder), &self.path(after), limit).await?;
+        let paths = paths.iter().filter_map(|path| path.strip_prefix(&self.prefix));
+        Ok(paths.map(str::to_owned).collect())
+    }
+
+    /// Also lists the files that delete markers hide.
+    pub async fn list_versions(&self, folder: &str) -> io::Result<Versions> {
+        let mut listing = self.storage.list_versions(&self.path(folder)).await?;
+        for file in &mut listing.files {
+            file.path = file.path.strip_prefix(&self.prefix).unwrap_or(&file.path).to_owned();
+        }
+        Ok(listing)
     }
 
     pub(super) async fn page_of_segments(&self, after: &str) -> io::Result<Vec<String>> {
-        in_time(0, self.list(SEGMENTS, after, PAGE)).await
+        if after.is_empty() {
+            // The first page may be slow, because it passes the delete markers that retention left.
+            return self.list(SEGMENTS, after, PAGE).await;
+        }
+        self.essential().list(SEGMENTS, after, PAGE).await
     }
 
     pub(super) async fn base_paths(&self) -> io::Result<Vec<String>> {
-        in_time(0, self.list(BASES, "", usize::MAX)).await
+        self.list(BASES, "", usize::MAX).await
     }
 
     pub(super) async fn bases(&self) -> io::Result<Vec<BaseName>> {
@@ -60,19 +68,37 @@ impl ArchiveFolder {
     }
 
     pub(super) async fn read(&self, path: &str, limit: Option<u64>) -> io::Result<Vec<u8>> {
-        self.place.read(&self.path(path), limit).await.map_err(naming(path))
+        let read = self.storage.read(&self.path(path), limit).await;
+        read.map_err(|error| error.about(path).into())
+    }
+
+    pub async fn read_version(
+        &self,
+        path: &str,
+        version: &str,
+        limit: Option<u64>,
+    ) -> io::Result<Vec<u8>> {
+        let read = self.storage.read_version(&self.path(path), version, limit).await;
+        read.map_err(|error| error.about(path).into())
     }
 
     pub(super) async fn read_head(&self, path: &str) -> io::Result<Vec<u8>> {
-        in_time(0, self.read(path, Some(HEAD_BYTES))).await
+        self.essential().read(path, Some(HEAD_BYTES)).await
     }
 
     pub(super) async fn write(&self, path: &str, bytes: Vec<u8>) -> io::Result<()> {
-        in_time(bytes.len(), self.place.write(&self.path(path), bytes)).await
+        let is_segment = path.starts_with(SEGMENTS);
+        let storage = if is_segment { &self.storage.essential() } else { &self.storage };
+        Ok(storage.write(&self.path(path), bytes).await?)
     }
 
     pub(super) async fn remove(&self, path: &str) -> io::Result<()> {
-        in_time(0, self.place.remove(&self.path(path))).await.map_err(naming(path))
+        self.storage.remove(&self.path(path)).await.map_err(|error| error.about(path).into())
+    }
+
+    /// Returns the folder for requests that the next segment waits for. See [`Storage::essential`].
+    pub(super) fn essential(&self) -> Self {
+        Self { storage: self.storage.essential(), ..self.clone() }
     }
 
     fn path(&self, path: &str) -> String {
@@ -82,14 +108,4 @@ impl ArchiveFolder {
 
 pub fn random_id() -> io::Result<u64> {
     random::bytes().map(u64::from_be_bytes).map_err(io::Error::other)
-}
-
-pub async fn in_time<T>(bytes: usize, call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let limit = ANSWER_TIMEOUT + Duration::from_secs(bytes as u64 / MIN_BYTES_PER_SECOND);
-    let silent = |_| io::Error::other(format!("no answer within {} s", limit.as_secs()));
-    timeout(limit, call).await.map_err(silent)?
-}
-
-fn naming(path: &str) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{path}: {error}"))
 }

@@ -28,7 +28,7 @@ pub use folder::ArchiveFolder;
 pub use names::ArchiveId;
 pub use reader::{ArchiveReader, DAMAGED, ReadOptions, Restored};
 pub use replay::{Finding, Replayed};
-pub use search::{choose_archive, find_archives, open_place};
+pub use search::{choose_archive, find_archives};
 pub use service::{follow_strict_setting, run_archive};
 pub use settings::{Archive, ArchivePlace, Retention};
 pub use status::{PlaceStatus, Work};

@@ -1,40 +1,24 @@
 //! Finds the archive to restore in a directory or a bucket.
 
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
 
-use keystead_storage::BucketPlace;
-use keystead_storage::Directory;
-use keystead_storage::Place;
+use keystead_storage::Storage;
 use keystead_types::Region;
 
 use super::folder::ArchiveFolder;
 use super::names::ArchiveId;
 use super::reader::ArchiveReader;
-use crate::destination::CopyDestination;
 
-pub fn open_place(destination: &CopyDestination) -> Arc<dyn Place> {
-    match destination.s3() {
-        Some(location) => Arc::new(BucketPlace::new(location.clone())),
-        None => Arc::new(Directory::new(destination.location().into())),
-    }
-}
-
-/// Returns the archive that `destination` names, or those of the Region in it. With `looks_below`, it
+/// Returns the archive that `place` names, or those of the Region in it. With `looks_below`, it
 /// also searches one level down, where each node may have a directory of its own.
 pub async fn find_archives(
-    destination: &CopyDestination,
+    place: &Storage,
     region: &Region,
     looks_below: bool,
 ) -> io::Result<Vec<ArchiveFolder>> {
-    let (place, location) = (open_place(destination), destination.location());
-    let path = match destination.s3() {
-        Some(_) => location.into(),
-        None => tokio::fs::canonicalize(location).await?,
-    };
-    let folder = |prefix, id| ArchiveFolder::new(Arc::clone(&place), location, prefix, id);
-    if let Some(id) = Path::file_name(&path).and_then(|name| ArchiveId::parse(name.to_str()?)) {
+    let location = place.name();
+    let folder = |prefix, id| ArchiveFolder::new(place.clone(), prefix, id);
+    if let Some(id) = ArchiveId::parse(&place.last_name().await?) {
         return Ok(vec![folder(String::new(), id)]);
     }
     let (names, mut found) = (place.folders("").await?, Vec::new());

@@ -8,7 +8,7 @@ use futures::future::select_ok;
 use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
 use keystead_state::View;
-use keystead_storage::Place;
+use keystead_storage::Storage;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::folder::ArchiveFolder;
@@ -37,7 +37,7 @@ pub struct Retention {
 pub struct ArchivePlace {
     pub location: String,
     pub(super) retention: Retention,
-    pub(super) place: Arc<dyn Place>,
+    pub(super) place: Storage,
     status: Mutex<PlaceStatus>,
     read_hold: Mutex<Option<ReadHold>>,
     probing: tokio::sync::Mutex<()>,
@@ -103,7 +103,9 @@ impl Archive {
 }
 
 impl ArchivePlace {
-    pub fn new(location: String, place: Arc<dyn Place>, retention: Retention) -> Arc<Self> {
+    pub fn new(storage: Storage, retention: Retention) -> Arc<Self> {
+        let location = storage.name().to_owned();
+        let place = storage.for_node();
         let (status, read_hold, probing) = Default::default();
         Arc::new(Self { location, retention, place, status, read_hold, probing })
     }
@@ -122,7 +124,7 @@ impl ArchivePlace {
     }
 
     pub fn folder(&self, id: ArchiveId) -> ArchiveFolder {
-        ArchiveFolder::new(Arc::clone(&self.place), &self.location, format!("{id}/"), id)
+        ArchiveFolder::new(self.place.clone(), format!("{id}/"), id)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, PlaceStatus> {
@@ -162,6 +164,7 @@ impl ArchivePlace {
         }
         // The place has no such folder, so the answer is short.
         let listed = timeout(PROBE_TIMEOUT, self.place.list(BASES, "", 1)).await;
+        let listed = listed.map(|answer| answer.map_err(io::Error::from));
         if let Err(error) = listed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             return self.report(Work::Segments, Err(error)).ok_or(());
         }

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_crypto::seal::Seal;
@@ -10,7 +9,7 @@ use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::CreateAccount;
 use keystead_state::proto::command::Operation;
-use keystead_storage::{Directory, Place};
+use keystead_storage::{Location, Storage};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
@@ -29,8 +28,8 @@ async fn archived(changes: u64) -> Archived {
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     let (server, dir) = (setup.open_or_initialise().await.unwrap(), TempDir::new().unwrap());
     let retention = Retention { base_interval: Duration::from_millis(800), bases: 100 };
-    let directory = Arc::new(Directory::new(dir.path().to_owned()));
-    let place = ArchivePlace::new(dir.path().display().to_string(), directory, retention);
+    let directory = Storage::open(&Location::Directory(dir.path().to_owned()));
+    let place = ArchivePlace::new(directory, retention);
     let folder = place.folder(ArchiveId::of(&server.view()).unwrap());
     let changing = async {
         for account in 1..=changes {
@@ -133,8 +132,10 @@ async fn each_cut_and_each_altered_byte_of_a_segment_is_named() {
 #[tokio::test]
 async fn a_directory_lists_in_the_order_of_the_log_across_groups() {
     let dir = TempDir::new().unwrap();
-    let (place, ends) =
-        (Directory::new(dir.path().to_owned()), [9, 10, 9_999, 10_000, 25_000, 1 << 40]);
+    let (place, ends) = (
+        Storage::open(&Location::Directory(dir.path().to_owned())),
+        [9, 10, 9_999, 10_000, 25_000, 1 << 40],
+    );
     let paths = ends.map(|last| SegmentName { last, count: 1, id: 7 }.to_string());
     for path in &paths {
         place.write(path, Vec::new()).await.unwrap();

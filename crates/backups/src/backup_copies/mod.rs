@@ -3,18 +3,13 @@
 //! Only backups that passed their test restore are copied. Each destination has its own copy loop,
 //! so a destination that hangs does not delay the others.
 
-mod folder;
-
 use std::io;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::destination::{CopyDestination, CopyListing, is_dated_ahead};
 use crate::schedule::Schedule;
 use futures::future::join_all;
 use keystead_region::region::RegionServer;
-use keystead_storage::s3;
-use keystead_types::NodeId;
 use tokio::time::sleep;
 
 use crate::backup_folder::{newest_verified_backup, report_removal_failure};
@@ -25,11 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first retry delay. It doubles after each failure, up to `MAX_RETRY_DELAY`.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
-
-enum DestinationClient {
-    Dir(PathBuf),
-    S3(s3::Bucket),
-}
 
 /// Copies scheduled backups to all configured destinations, forever.
 pub async fn run_copies(server: &RegionServer, schedule: &Schedule) {
@@ -79,10 +69,11 @@ async fn copy_and_prune(
     owner: &BackupOwner,
     name: &str,
 ) -> io::Result<CopyListing> {
-    let store = DestinationClient::open(place).await?;
+    let store = place.storage().for_node();
     let (mut copies, mut others) = (CopyListing::default(), Vec::new());
-    for found in store.list_names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
-        match owner.identify_writer(&found, &store.read_head(&found).await) {
+    for found in store.files("").await?.into_iter().filter(|found| owner.is_backup_name(found)) {
+        let head = store.read(&found, Some(backup_owner::HEAD_BYTES)).await;
+        match owner.identify_writer(&found, &head.map_err(io::Error::from)) {
             WrittenBy::ThisCluster => copies.owned.push(found),
             WrittenBy::Unproven => copies.possibly_owned.push(found),
             WrittenBy::OtherCluster => others.push(found),
@@ -95,7 +86,7 @@ async fn copy_and_prune(
         if copies.possibly_owned.contains(&target) || others.contains(&target) {
             return Err(io::Error::other(format!("{target} exists there with other contents")));
         }
-        store.put(&target, &schedule.dir.join(name), owner.node).await?;
+        store.upload(&target, &schedule.dir.join(name)).await?;
         copies.owned.push(target.clone());
     }
     // Names begin with the time, so this sorts the oldest first.
@@ -110,59 +101,4 @@ async fn copy_and_prune(
         }
     }
     Ok(copies)
-}
-
-impl DestinationClient {
-    async fn open(place: &CopyDestination) -> io::Result<Self> {
-        match place.s3() {
-            None => Ok(Self::Dir(place.location().into())),
-            Some(s3) => s3::Bucket::open(s3).await.map(Self::S3),
-        }
-    }
-
-    /// Lists the files at the destination, without subdirectories.
-    async fn list_names(&self) -> io::Result<Vec<String>> {
-        match self {
-            Self::Dir(folder) => run_blocking(folder.clone(), backup_owner::file_names).await,
-            Self::S3(bucket) => bucket.list_names().await,
-        }
-    }
-
-    /// Reads the start of a file, which contains the backup header.
-    async fn read_head(&self, name: &str) -> io::Result<Vec<u8>> {
-        match self {
-            Self::Dir(folder) => run_blocking(folder.join(name), backup_owner::read_head).await,
-            Self::S3(bucket) => bucket.read_head(name, backup_owner::HEAD_BYTES).await,
-        }
-    }
-
-    async fn put(&self, name: &str, from: &Path, node: NodeId) -> io::Result<()> {
-        match self {
-            Self::Dir(folder) => {
-                let from = from.to_owned();
-                run_blocking(folder.join(name), move |path| {
-                    folder::copy_atomically(&from, path, node)
-                })
-                .await
-            }
-            Self::S3(bucket) => bucket.put(name, from).await,
-        }
-    }
-
-    async fn remove(&self, name: &str) -> io::Result<()> {
-        match self {
-            Self::Dir(folder) => {
-                run_blocking(folder.join(name), keystead_storage::remove_if_exists).await
-            }
-            Self::S3(bucket) => bucket.remove(name).await,
-        }
-    }
-}
-
-/// Runs a file operation on a blocking thread, because the file server may hang.
-async fn run_blocking<T: Send + 'static>(
-    path: PathBuf,
-    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(move || work(&path)).await.map_err(io::Error::other)?
 }

@@ -16,7 +16,7 @@ use keystead_audit_store::{DISORDER_SECONDS, LogName, Position, Record, Span, St
 use keystead_crypto::material::KeyMaterial;
 use keystead_region::clock;
 use keystead_state::proto::{DeliveryRecord, ReportDelivery, command};
-use keystead_storage::s3::Bucket;
+use keystead_storage::Storage;
 use keystead_types::{AccountId, UnixMillis};
 use metrics::{counter, gauge};
 use serde_json::Value;
@@ -37,7 +37,6 @@ const PART_BYTES: usize = 15 << 20;
 const MAX_PARTS: usize = 64;
 /// An account without new records still gets a digest this often, as in CloudTrail.
 const MAX_DIGEST_INTERVAL_MS: u64 = 3_600_000;
-const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Digests are named by the second.
@@ -47,7 +46,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 struct Delivery<'a> {
     service: &'a CloudTrail,
     options: &'a DeliveryOptions,
-    bucket: &'a Bucket,
+    storage: &'a Storage,
     key: KeyMaterial,
     state: State,
 }
@@ -117,7 +116,7 @@ impl CloudTrail {
             self.region.view().audit().delivery(&store.log(LogName::Requests).origin()).is_some();
         let state = self.with_store(move |store| State::read(store, is_reported)).await?;
         let mut delivery =
-            Delivery { service: self, options, bucket: delivered.bucket().await?, key, state };
+            Delivery { service: self, options, storage: &delivered.storage, key, state };
         let has_more = delivery.deliver().await?;
         self.report_delivery(delivery.state.to_report()).await;
         Ok(has_more)
@@ -229,9 +228,7 @@ impl Delivery<'_> {
     }
 
     async fn upload(&self, object: Object, metadata: &[(&str, &str)]) -> io::Result<()> {
-        let uploaded =
-            timeout(UPLOAD_TIMEOUT, self.bucket.put_bytes(&object.name, object.gzipped, metadata));
-        uploaded.await.map_err(|_| io::Error::other("the object storage does not answer"))?
+        Ok(self.storage.write_with_metadata(&object.name, object.gzipped, metadata).await?)
     }
 
     async fn save(&mut self, state: State) -> io::Result<()> {

@@ -61,8 +61,7 @@ impl Judge {
             incarnation: Incarnation::FIRST,
         };
         let reader =
-            ArchiveReader::open(ArchiveFolder::new(Arc::new(store), "", format!("{id}/"), id))
-                .await?;
+            ArchiveReader::open(ArchiveFolder::new(store.storage(), format!("{id}/"), id)).await?;
         let replayed = reader.restore(&cluster.keyring, ReadOptions::default()).await?.replayed;
         ensure!(replayed.findings.is_empty(), "the archive is damaged: {:?}", replayed.findings);
         if !replayed.gaps.is_empty() {

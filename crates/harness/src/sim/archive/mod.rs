@@ -98,7 +98,7 @@ impl Site {
 
     fn start_writer(&self, host: HostId) {
         let Some(running) = self.world.hosts[host].running_node() else { return };
-        let place = ArchivePlace::new("store".into(), Arc::new(self.store.clone()), RETENTION);
+        let place = ArchivePlace::new(self.store.storage(), RETENTION);
         let keyring = Arc::clone(&self.world.cluster.keyring);
         place.hold_reads(&running.node);
         tokio::spawn(async move {

@@ -1,13 +1,13 @@
 //! An object store with delays and outages. A write whose caller is gone may still arrive.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use keystead_storage::Place;
+use keystead_storage::driver::{self, Download, ListRequest, Page, ReadRequest};
+use keystead_storage::{Driver, ErrorKind, Storage, StorageError};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +40,10 @@ impl Store {
         Self(Arc::new(Mutex::new(contents)))
     }
 
+    pub(super) fn storage(&self) -> Storage {
+        Storage::with_driver("store", Arc::new(self.clone()))
+    }
+
     /// Returns what would be left if the site were lost now.
     pub(super) fn frozen(&self) -> Self {
         Self(Arc::new(Mutex::new(Contents { rng: None, outage: None, ..self.lock().clone() })))
@@ -49,7 +53,7 @@ impl Store {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn arrive(&self) -> io::Result<()> {
+    async fn arrive(&self) -> Result<(), StorageError> {
         let Some(delay) = self.lock().rng.as_mut().map(|rng| rng.u64(2..80)) else { return Ok(()) };
         sleep(Duration::from_millis(delay)).await;
         while self.lock().outage == Some(Outage::Hangs) {
@@ -58,9 +62,9 @@ impl Store {
         self.fail_in(Outage::Refuses)
     }
 
-    fn fail_in(&self, outage: Outage) -> io::Result<()> {
+    fn fail_in(&self, outage: Outage) -> Result<(), StorageError> {
         if self.lock().outage == Some(outage) {
-            Err(io::Error::other(format!("{outage:?}")))
+            Err(StorageError::new(ErrorKind::NoAnswer, format!("{outage:?}")))
         } else {
             Ok(())
         }
@@ -68,27 +72,38 @@ impl Store {
 }
 
 #[async_trait]
-impl Place for Store {
-    async fn list(&self, folder: &str, after: &str, limit: usize) -> io::Result<Vec<String>> {
+impl Driver for Store {
+    async fn list(&self, request: &ListRequest<'_>) -> Result<Page, StorageError> {
         self.arrive().await?;
-        let is_wanted = |path: &&String| path.starts_with(folder) && path.as_str() > after;
-        Ok(self.lock().objects.keys().filter(is_wanted).take(limit).cloned().collect())
+        let mut page = Page::default();
+        for path in self.lock().objects.keys().filter(|path| path.as_str() > request.after) {
+            let Some(name) = path.strip_prefix(request.folder) else { continue };
+            match name.split_once('/').filter(|_| !request.is_recursive) {
+                Some((folder, _)) => page.folders.push(format!("{}{folder}/", request.folder)),
+                None => page.files.push(path.clone()),
+            }
+        }
+        Ok(page)
     }
 
-    async fn folders(&self, folder: &str) -> io::Result<Vec<String>> {
-        let paths = self.list(folder, "", usize::MAX).await?;
-        let name = |path: &String| Some(path[folder.len()..].split_once('/')?.0.to_owned());
-        let mut names = Vec::from_iter(paths.iter().filter_map(name));
-        names.dedup();
-        Ok(names)
-    }
-
-    async fn read(&self, path: &str, _limit: Option<u64>) -> io::Result<Vec<u8>> {
+    async fn read(&self, request: &ReadRequest<'_>) -> Result<Download, StorageError> {
         self.arrive().await?;
-        Ok(self.lock().objects.get(path).ok_or(io::ErrorKind::NotFound)?.to_vec())
+        match self.lock().objects.get(request.path) {
+            Some(bytes) => Ok(Download::whole(bytes.to_vec())),
+            None => Err(StorageError::new(ErrorKind::Missing, "no such file")),
+        }
     }
 
-    async fn write(&self, path: &str, bytes: Vec<u8>) -> io::Result<()> {
+    async fn write(
+        &self,
+        path: &str,
+        contents: &driver::Contents,
+        _metadata: &[(&str, &str)],
+    ) -> Result<(), StorageError> {
+        let driver::Contents::Bytes(bytes) = contents else {
+            return Err(StorageError::new(ErrorKind::Other, "the simulation has no local files"));
+        };
+        let bytes = bytes.to_vec();
         let (store, path) = (self.clone(), path.to_owned());
         let writing = tokio::spawn(async move {
             store.arrive().await?;
@@ -101,10 +116,10 @@ impl Place for Store {
             drop(contents);
             store.fail_in(Outage::LosesAnswers)
         });
-        writing.await?
+        writing.await.map_err(|error| StorageError::new(ErrorKind::Other, error))?
     }
 
-    async fn remove(&self, path: &str) -> io::Result<()> {
+    async fn remove(&self, path: &str) -> Result<(), StorageError> {
         self.arrive().await?;
         let mut contents = self.lock();
         contents.removals += u64::from(contents.objects.remove(path).is_some());
