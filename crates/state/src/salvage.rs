@@ -25,6 +25,13 @@ pub struct Loss {
     pub obstacle: Option<Obstacle>,
 }
 
+impl Loss {
+    /// Whether a salvage adds this without being told the key's id.
+    pub fn is_added_by_default(&self) -> bool {
+        self.obstacle.is_none() && !self.may_be_deleted
+    }
+}
+
 /// Why a key or its material cannot be added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
@@ -131,11 +138,13 @@ impl View {
     }
 
     /// Returns the command that adds a key of `other`, whose material must be wrapped for this state.
+    /// The key arrives unpublished, because somebody may have withdrawn it since.
     pub fn salvage_command(&self, other: &Self, key: &Key) -> proto::SalvageKey {
+        let aliases = other.aliases_of_key(key.id).filter(|name| !name.publishes_key());
         proto::SalvageKey {
             key: Some(records::key_record(key)),
             policy: Some(records::policy_record(&key.policy)),
-            aliases: other.aliases_of_key(key.id).map(ToString::to_string).collect(),
+            aliases: aliases.map(ToString::to_string).collect(),
             compared_at: self.applied_index(),
         }
     }

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use anyhow::Result;
 use fastrand::Rng;
 use keystead_crypto::keyring::Keyring;
-use keystead_lifecycle::recovery::apply_new_incarnation;
+use keystead_lifecycle::recovery::{Beginning, NewIdentity, RecoverySource};
 use keystead_raft::offline::{self, StoredState};
 use keystead_raft::traits::Store;
 use keystead_raft::{Member, NodeMetadata, SimStore, SnapshotStore};
-use keystead_state::proto::BeginIncarnation;
 use keystead_types::{Incarnation, NodeId, UnixMillis};
 
 pub(super) struct DiskImage {
@@ -39,13 +38,13 @@ impl DiskImage {
 
     /// Returns the disk that `cluster recover` or `backup restore` makes of this state.
     pub(super) fn recovered(&self, member: Member, now: UnixMillis, rng: &mut Rng) -> Result<Self> {
-        let StoredState { mut view, last_log_term, .. } = self.read()?;
-        let (mut new, incarnation) = (self.of_new_node(rng), rng.u64(1..));
-        new.metadata.incarnation = Incarnation(incarnation);
-        let begin = BeginIncarnation { incarnation, ..Default::default() };
-        apply_new_incarnation(&mut view, begin, now, None)?;
-        let keyring = Arc::clone(&self.keyring);
-        offline::write(&new.metadata, member, &new.store, keyring, (&view, last_log_term + 1))?;
+        let StoredState { view, last_log_term, .. } = self.read()?;
+        let mut new = self.of_new_node(rng);
+        let node = new.metadata.node_id;
+        let identity = NewIdentity { incarnation: Incarnation(rng.u64(1..)), node, now };
+        let mut state = RecoverySource::from_member(view, last_log_term, &self.keyring);
+        state.begin_incarnation(identity, &[], Beginning::default())?;
+        new.metadata = state.write_to(&new.store, node, member)?;
         Ok(new)
     }
 }

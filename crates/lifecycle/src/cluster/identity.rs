@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 use super::ca::{self, CaError, ClusterCa};
 use crate::cluster::ca::load_ca;
 
-const IDENTITY_DIR: &str = "peer";
+pub(crate) const IDENTITY_DIR: &str = "peer";
 const CA_FILE: &str = "authority.crt";
 const CERT_FILE: &str = "node.crt";
 const KEY_FILE: &str = "node.key";

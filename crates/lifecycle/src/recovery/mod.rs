@@ -1,0 +1,20 @@
+//! Begins a new incarnation from a state that has survived. The crate `recovery` decides which state.
+//!
+//! ```text
+//! disk of a node ─┐                                     ┌─► seals added, all sessions revoked
+//!                 ├─► RecoverySource ─► new incarnation ┤
+//! backup, archive ┘                                     └─► data directory of a one-node cluster
+//! ```
+//!
+//! The recovered node gets a new id. Member certificates contain the incarnation, so nodes of
+//! earlier incarnations are rejected when they connect.
+
+mod data_dir;
+mod error;
+mod incarnation;
+mod source;
+
+pub use data_dir::{RecoveredNode, inspect, leftover_data, set_aside};
+pub use error::RecoveryError;
+pub use incarnation::{Beginning, NewIdentity};
+pub use source::{RecoverySource, StoppedNode};
