@@ -24,9 +24,11 @@ use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_raft::{Member, MinFreeSpace};
+use keystead_recovery::Place;
 use keystead_region::region::{Deployment, RequestSettings};
 use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
+use keystead_storage::{Location, Storage};
 use keystead_types::Region;
 
 /// Loads the TLS configuration of the admin listener for remote operators, if there is one.
@@ -68,6 +70,18 @@ pub fn local_member(config: &Config, listening: Option<&PeerListener>) -> Member
     let address = config.cluster.advertise.clone();
     let listening = listening.map(|listener| listener.address().to_string());
     Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
+}
+
+/// Returns the storage locations in which this configuration keeps backups or the archive.
+pub fn configured_places(config: &Config) -> Vec<Place> {
+    let Some(backups) = &config.backups else { return Vec::new() };
+    let mut storages = vec![Storage::open(&Location::Directory(backups.dir.clone()))];
+    for destination in backups.archive_destinations.iter().chain(&backups.copy_destinations) {
+        if storages.iter().all(|known| known.name() != destination.storage().name()) {
+            storages.push(destination.storage().clone());
+        }
+    }
+    storages.into_iter().map(|storage| Place { storage, is_named: false }).collect()
 }
 
 pub fn build_node_setup<'a>(
@@ -141,7 +155,8 @@ fn archive(config: &BackupConfig) -> Option<Archive> {
 fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { dir: folder, interval: every, keep, copy_destinations: copies, .. } =
         config.backups.clone()?;
-    let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
+    let arguments =
+        ["backup", "rehearse", "--output", "json", "--config"].map(OsString::from).into_iter();
     let test_restore_args = arguments.chain([file.into()]).collect();
     Some(Schedule {
         dir: folder,

@@ -1,0 +1,142 @@
+//! Describes a survey to the operator. The lines may have users' text, so callers escape them.
+
+use keystead_recovery::{History, Shortfall, SourceKind, Survey};
+use keystead_state::proto::IncarnationCause;
+use keystead_state::salvage::Loss;
+use keystead_types::{Incarnation, UnixMillis};
+
+/// Missing keys and revocations are listed in full, and so many of the other changes.
+const MAX_OTHER_CHANGES: usize = 20;
+
+pub fn histories(survey: &Survey) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (position, history) in survey.histories.iter().enumerate() {
+        let view = history.view();
+        let last_change = view.lineage().last_tenure().map(|one| UnixMillis(one.last_change_ms));
+        let last_change =
+            last_change.map(|time| format!("; last change {time}")).unwrap_or_default();
+        lines.push(format!(
+            "History {} ends at {}, log index {}{last_change}; keys: {}.",
+            survey.name_of(position),
+            view.clock(),
+            view.applied_index(),
+            view.key_count()
+        ));
+        lines.push(format!("  {}", origin(history)));
+        lines.extend(relation(survey, position).map(|text| format!("  {text}")));
+        lines.extend(sources(history).iter().map(|text| format!("  - {text}")));
+    }
+    lines
+}
+
+/// Names the sources that were not read, and what else the survey has noticed.
+pub fn gaps(survey: &Survey) -> Vec<String> {
+    let unread = survey.unread.iter().map(|unread| format!("warning: {unread}."));
+    let mut lines = Vec::from_iter(unread.chain(survey.notes.iter().cloned()));
+    lines.dedup();
+    lines
+}
+
+pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for shortfall in shortfalls {
+        let parted =
+            shortfall.parted_at.map(|time| format!(", after their last common change at {time}"));
+        lines.push(format!(
+            "History {} lacks this of history {}{}:",
+            survey.name_of(position),
+            survey.name_of(shortfall.other),
+            parted.unwrap_or_default()
+        ));
+        lines.extend(shortfall.keys.iter().map(|loss| format!("  {}", missing_key(loss))));
+        lines.extend(revocations(shortfall).iter().map(|text| format!("  {text}")));
+        let is_listed = |name: &str| {
+            let as_key =
+                name.parse().is_ok_and(|id| shortfall.keys.iter().any(|one| one.key.id == id));
+            as_key || shortfall.revocations.iter().any(|one| one.name == name)
+        };
+        let mut others = shortfall.other_changes.iter().filter(|change| !is_listed(&change.name));
+        for change in others.by_ref().take(MAX_OTHER_CHANGES) {
+            let there = if change.in_first { "is different" } else { "exists only" };
+            lines.push(format!("  {} {} {there} there", change.kind, change.name));
+        }
+        if others.next().is_some() {
+            lines.push("  and more changes that take no access away".to_owned());
+        }
+    }
+    lines
+}
+
+/// Returns the changes that an operator must repeat, if the other history has made them.
+pub fn revocations(shortfall: &Shortfall) -> Vec<String> {
+    let revoked = shortfall.revocations.iter();
+    let revoked = revoked.map(|one| format!("{} {} is {} there", one.kind, one.name, one.there));
+    let kept = shortfall.cancelled_deletions.iter();
+    revoked.chain(kept.map(|key| format!("key {key} is not pending deletion there"))).collect()
+}
+
+pub fn missing_key(loss: &Loss) -> String {
+    let what = if loss.is_whole_key { "key" } else { "material of key" };
+    let text = format!("{what} {} of account {}", loss.key.id, loss.key.account);
+    match loss.obstacle {
+        Some(obstacle) => format!("{text}, which cannot be added: {obstacle}"),
+        None if loss.may_be_deleted => format!("{text}, which may have been deleted on purpose"),
+        None => text,
+    }
+}
+
+fn origin(history: &History) -> String {
+    let view = history.view();
+    let cluster = view.cluster_id().map(|cluster| cluster.to_string()).unwrap_or_default();
+    let incarnation = view.incarnation();
+    let Some(origin) = view.lineage().ancestry().origin() else {
+        return match incarnation {
+            Incarnation::FIRST => format!("It is the first incarnation of cluster {cluster}."),
+            _ => format!(
+                "Incarnation {incarnation} of cluster {cluster} does not record its origin."
+            ),
+        };
+    };
+    let cause = match origin.cause() {
+        IncarnationCause::Recovery => "a recovery",
+        IncarnationCause::Restore | IncarnationCause::Unspecified => "a restore",
+        IncarnationCause::EarlierTime => "a restore to an earlier time",
+        IncarnationCause::Drill => "a drill",
+    };
+    format!(
+        "Incarnation {incarnation} of cluster {cluster} began at {} with {cause}, from incarnation \
+         {} as of {}.",
+        UnixMillis(origin.began_ms),
+        Incarnation(origin.parent),
+        UnixMillis(origin.parent_time_ms)
+    )
+}
+
+fn relation(survey: &Survey, position: usize) -> Option<String> {
+    let history = &survey.histories[position];
+    let others = || survey.histories.iter().enumerate().filter(|(at, _)| *at != position);
+    if let Some((at, _)) = others().find(|(_, other)| other.is_exact && other.continues(history)) {
+        return Some(format!("History {} has all its changes.", survey.name_of(at)));
+    }
+    let (at, _) = others().find(|(_, other)| other.has_abandoned(history))?;
+    Some(format!("An operator has given it up for history {}.", survey.name_of(at)))
+}
+
+fn sources(history: &History) -> Vec<String> {
+    let backups = || history.sources.iter().filter(|source| source.kind == SourceKind::Backup);
+    let others = history.sources.iter().filter(|source| source.kind != SourceKind::Backup);
+    let mut lines = Vec::new();
+    for source in others.chain(backups().max_by_key(|backup| (backup.is_named, backup.index))) {
+        let condition = match &source.node {
+            Some(node) if node.serves => "; it serves",
+            Some(node) if !node.is_intact() => "; it has taken itself out of service",
+            Some(node) if node.is_running => "; it runs, but does not serve",
+            _ => "",
+        };
+        lines.push(format!("{source}, up to {}, index {}{condition}", source.time, source.index));
+    }
+    if backups().count() > 1 {
+        lines.push(format!("other backups: {}", backups().count() - 1));
+    }
+    lines
+}

@@ -1,0 +1,74 @@
+//! Decides whether one state continues another, so that it has every change of the other.
+
+use keystead_state::proto::Tenure;
+use keystead_state::{Lineage, View};
+
+pub(crate) fn continues(later: &View, earlier: &View) -> bool {
+    if later.cluster_id() != earlier.cluster_id() {
+        return false;
+    }
+    let descends = match earlier.lineage().last_tenure() {
+        Some(tenure) if !has_forgotten(later.lineage(), tenure) => later.lineage().includes(tenure),
+        _ => follows_in_the_log(later, earlier),
+    };
+    // The lineage does not show a machine that was copied with its memory, or skipped damage.
+    descends && !contradicts(later, earlier)
+}
+
+/// Returns what identifies the history of a state. Before cluster version 12, only its digest does.
+pub(crate) fn identifying_tenure(view: &View) -> Tenure {
+    if let Some(tenure) = view.lineage().last_tenure() {
+        return *tenure;
+    }
+    let digest = view.digest().to_bytes();
+    Tenure {
+        id: u64::from_be_bytes(std::array::from_fn(|at| digest[at])),
+        first_change: view.applied_index(),
+        last_change: view.applied_index(),
+        last_change_ms: view.clock().0,
+    }
+}
+
+/// Returns the last change that both states are known to have.
+pub(crate) fn last_common_change(one: &View, other: &View) -> Option<Tenure> {
+    one.lineage().tenures().rev().find_map(|own| {
+        let theirs = other.lineage().tenures().find(|theirs| theirs.id == own.id)?;
+        Some(if own.last_change <= theirs.last_change { *own } else { *theirs })
+    })
+}
+
+fn has_forgotten(lineage: &Lineage, tenure: &Tenure) -> bool {
+    let is_full = lineage.tenures().count() > Lineage::MAX_EARLIER_TENURES;
+    let oldest = lineage.tenures().next();
+    is_full && oldest.is_some_and(|oldest| tenure.last_change < oldest.first_change)
+}
+
+/// Compares by log indexes, for a state without a lineage. This cannot show a fork.
+fn follows_in_the_log(later: &View, earlier: &View) -> bool {
+    if later.incarnation() == earlier.incarnation() {
+        return earlier.applied_index() <= later.applied_index();
+    }
+    let origins = &later.lineage().ancestry().origins;
+    if let Some(origin) = origins.iter().find(|one| one.parent == earlier.incarnation().0) {
+        return earlier.applied_index() <= origin.parent_index;
+    }
+    // Cluster version 11 lists the incarnations, each with the number of its first audit record.
+    let Some(since) = later.audit().incarnations().strip_prefix(earlier.audit().incarnations())
+    else {
+        return false;
+    };
+    match since.first() {
+        Some(next) => earlier.audit().last_change() < next.first_change,
+        None => earlier.applied_index() < later.applied_index() && earlier.clock() <= later.clock(),
+    }
+}
+
+/// Whether `earlier` has a key or a revocation that no continuation of it could lack.
+fn contradicts(later: &View, earlier: &View) -> bool {
+    if later.losses(earlier).iter().any(|loss| !loss.may_be_deleted) {
+        return true;
+    }
+    earlier.all_keys(None).any(|theirs| {
+        later.key(&theirs.id).is_some_and(|ours| ours.rights_removed_at < theirs.rights_removed_at)
+    })
+}

@@ -1,0 +1,28 @@
+//! Compares all sources of a cluster's state, and plans the recovery that loses least.
+//!
+//! ```text
+//! storage locations ─► Inventory ─┐
+//! this node's data directory ─────┼─► Survey: histories ─► Plan ─► a new incarnation, or advice
+//! the members that answer ────────┘
+//! ```
+//!
+//! The commands and the simulation of disasters both use this crate. ADR 13 has the reasons.
+#![forbid(unsafe_code)]
+
+mod caution;
+mod choice;
+mod descent;
+mod history;
+mod inventory;
+mod plan;
+mod reading;
+mod source;
+mod survey;
+
+pub use caution::Caution;
+pub use history::{History, Shortfall};
+pub use inventory::{Inventory, ListedArchive, ListedBackup, Place};
+pub use plan::{Action, Plan};
+pub use reading::{ReadSettings, RootKeys};
+pub use source::{Claim, EarlierState, NodeReport, Problem, Source, SourceKind, Unread};
+pub use survey::{LocalDisk, Survey};
