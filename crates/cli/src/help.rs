@@ -7,7 +7,10 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Keys and files", &["encrypt", "decrypt", "key", "console", "migrate"]),
     ("Run a node", &["dev", "server", "config", "unseal", "status", "diagnose", "bench"]),
-    ("Operate a cluster", &["cluster", "backup", "seal", "root", "region", "break-glass"]),
+    (
+        "Operate a cluster",
+        &["cluster", "backup", "recover", "seal", "root", "region", "break-glass"],
+    ),
     (
         "Give and check access",
         &["account", "apply", "service", "explain", "who-can", "report", "audit"],

@@ -11,6 +11,7 @@ mod bench;
 mod break_glass;
 mod cluster;
 mod cluster_creation;
+mod cluster_recovery;
 mod cluster_time;
 mod completions_and_man;
 mod config_check;
@@ -31,9 +32,11 @@ mod logging;
 mod login;
 mod member_removal;
 mod migrate;
+mod new_incarnation;
 mod output;
 mod output_file;
-mod recovery;
+mod platform;
+mod recover;
 mod region;
 mod repair;
 mod report;
@@ -41,11 +44,14 @@ mod restore;
 mod root_key;
 mod salvage;
 mod seal;
+mod seal_advice;
 mod secret;
 mod server;
 mod service;
 mod signals;
+mod state_choice;
 mod status;
+mod survey;
 mod token;
 mod withdraw;
 mod xks;
@@ -57,7 +63,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_admin_api::client::AdminClientError;
-use keystead_aws_client::{OutcomeUnknown, ServiceError};
+use keystead_aws_client::{ServiceError, UnfinishedChange};
 use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
 use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
@@ -112,6 +118,8 @@ enum Command {
     /// Create, verify and restore backups.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Bring lost state back: compare this node, the members, the archive and the backups.
+    Recover(recover::RecoverArguments),
     /// Restore access after a lockout, using shares or a passphrase.
     #[command(subcommand)]
     BreakGlass(break_glass::BreakGlassCommand),
@@ -169,7 +177,7 @@ mod exit {
     pub const QUESTION_FAILED: u8 = 2;
     /// KMS, IAM or STS answered with an error.
     pub const REFUSED: u8 = 3;
-    /// A change may have been made, or not.
+    /// A change was made in spite of the error, or may have been.
     pub const OUTCOME_UNKNOWN: u8 = 4;
 }
 
@@ -204,7 +212,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         _ => exit::FAILED,
     };
     let result = runtime.block_on(async {
-        // `diagnose` must work with invalid settings, and calls no other service.
+        // `diagnose` must work with invalid settings.
         if !matches!(arguments.command, Command::Diagnose(_)) {
             FipsSettings::from_env()?.enforce()?;
             OutboundProxy::set_current(outbound_proxy_from_env()?);
@@ -227,6 +235,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Root(command) => root_key::run(command).await,
             Command::Unseal(arguments) => seal::unseal(arguments).await,
             Command::Backup(command) => watched(watch(), pin!(backup::run(command))).await,
+            Command::Recover(arguments) => watched(watch(), pin!(recover::run(arguments))).await,
             Command::BreakGlass(command) => break_glass::run(command).await,
             Command::Region(command) => region::run(command).await,
             Command::Service(command) => service::run(command).await,
@@ -295,7 +304,7 @@ fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
         "keystead: {}",
         redact::redact_text(&format_with_causes(error))
     );
-    if error.is::<OutcomeUnknown>()
+    if error.is::<UnfinishedChange>()
         || matches!(error.downcast_ref(), Some(AdminClientError::OutcomeUnknown(_)))
     {
         return exit::OUTCOME_UNKNOWN.into();

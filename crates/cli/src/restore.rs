@@ -5,25 +5,24 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_audit::ArchivedRecords;
-use keystead_backups::archive::{ArchiveReader, ReadOptions, Replayed, Restored, find_archives};
-use keystead_backups::backup_search::{Restorable, find_restorable};
+use keystead_backups::archive::find_archives;
 use keystead_config::Config;
-use keystead_crypto::keyring::Keyring;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::RecoverySource;
-use keystead_node::audit::open_audit;
+use keystead_recovery::{Caution, History, Problem, SourceKind, Survey};
 use keystead_server::admin::DataDirectoryLock;
 use keystead_state::View;
-use keystead_types::{Region, UnixMillis};
+use keystead_state::proto::IncarnationCause;
+use keystead_types::UnixMillis;
 use serde_json::json;
 
-use crate::archive::{self, OpenedArchive};
-use crate::output::{escape_controls, print_section};
-use crate::recovery::{
-    RootKeyArguments, ensure_members_stopped, print_recovery_notice, recover_into_data_dir,
-};
+use crate::archive;
+use crate::new_incarnation::{NewIncarnation, RootKeyArguments, ensure_members_stopped};
+use crate::output::{escape_controls, print_line, print_section};
+use crate::platform::Platform;
 use crate::secret::{confirm, eprint_line};
+use crate::state_choice::{ensure_nothing_is_dropped, eprint_lines};
+use crate::survey::{self, Access, Scope, report};
 
 /// Arguments of `keystead backup restore`.
 #[derive(Args)]
@@ -43,6 +42,12 @@ pub struct RestoreArguments {
     /// Backup file to which the archive is applied if its own base is lost.
     #[arg(long, value_name = "FILE")]
     base: Option<PathBuf>,
+    /// Go on with this state, although other sources have more.
+    #[arg(long)]
+    choose_this_state: bool,
+    /// Restore as a drill, which writes to no place and replaces no cluster.
+    #[arg(long)]
+    drill: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -59,71 +64,153 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
-    let (source, records) = read_source(arguments, &config).await?;
-    ensure_members_stopped(&config, &source).await?;
-    print_recovery_notice(
-        &config,
-        &source,
-        if records.is_empty() { "the backup" } else { "the restore" },
-    );
-    eprint_line(
-        "The cluster that it is of must be gone for good: two of them would contradict each other.",
-    );
+    let scope = Scope {
+        reads_configured_places: !arguments.drill,
+        // This command refuses to run beside any member, so it needs none of their states.
+        asks_members: false,
+        until: arguments.until,
+        base: arguments.base.as_deref(),
+        ..Scope::everything(Access::Exclusive, std::slice::from_ref(&arguments.file))
+    };
+    let surveyed = Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?;
+    let survey = &surveyed.survey;
+    let position = named_history(survey)?;
+    let history = &survey.histories[position];
+    if !arguments.drill {
+        ensure_members_stopped(&surveyed, &history.state).await?;
+    }
+    if history.sources[0].kind == SourceKind::Backup {
+        mention_archive(&config, arguments, history).await;
+    }
+    let state = match arguments.until {
+        Some(until) => earlier_state(arguments, survey, position, until)?,
+        None => {
+            ensure_whole(arguments, survey, position)?;
+            history.state.clone()
+        }
+    };
+    ensure_nothing_is_dropped(survey, position, arguments.choose_this_state)?;
+    let cause = if arguments.drill {
+        IncarnationCause::Drill
+    } else if state.view().applied_index() < history.view().applied_index() {
+        IncarnationCause::EarlierTime
+    } else {
+        IncarnationCause::Restore
+    };
+    let may_lack_records = arguments.skip_damaged;
+    let new = NewIncarnation { state, cause, salvage_from: Vec::new(), may_lack_records };
+    let prepared = new.prepare(&config, surveyed)?;
+    if !arguments.drill {
+        eprint_line("The cluster that it is of must be gone for good. For a test, add --drill.");
+    }
     confirm(arguments.yes, "Restore it?")?;
-    // The later records are still in the state, and the node writes them when it starts.
-    let released = source.view().audit().released_through();
-    recover_into_data_dir(&config, source, "RestoreBackup").await?;
-    restore_records(&config, records, released).await.context(
-        "the state is restored and the node can start, but its audit trail lacks archived records. \
-         To get them, remove the cause, empty the data directory and restore again",
-    )
+    prepared.begin(&config).await?;
+    let platform = Platform::detect();
+    print_line(&platform.start_node())?;
+    if !arguments.drill && !config.cluster.seeds.is_empty() {
+        platform.add_members(&config).iter().try_for_each(|step| print_line(step))?;
+    }
+    Ok(())
 }
 
-async fn read_source(
-    arguments: &RestoreArguments,
-    config: &Config,
-) -> Result<(RecoverySource, Vec<ArchivedRecords>)> {
-    let place = archive::parse_place(config, &arguments.file)?;
-    if arguments.until.is_some() || arguments.base.is_some() {
-        let found = archive::find(config, &arguments.file).await;
-        let mut archive = found.context("--until and --base need an archive")?;
-        if let Some(path) = &arguments.base {
-            let added = fs::read(path).and_then(|backup| archive.add_base(backup));
-            added.with_context(|| format!("read {}", path.display()))?;
+/// Returns the position of the best history among those that the operator's source has.
+fn named_history(survey: &Survey) -> Result<usize> {
+    let Some(position) = survey.propose(History::is_named) else {
+        let unread = survey.unread.iter().filter(|unread| unread.is_named);
+        let causes = Vec::from_iter(unread.map(ToString::to_string));
+        if causes.is_empty() {
+            eprint_lines(&report::gaps(survey));
+            bail!("the source has no state that can be read; nothing was changed");
         }
-        return read_archive(arguments, config, &archive).await;
-    }
-    let found =
-        find_restorable(&place, &config.region).await.with_context(|| format!("read {place}"))?;
-    let (location, backup, older_archive) = match found {
-        Restorable::Archive(archive) => return read_archive(arguments, config, &archive).await,
-        Restorable::Backup { location, backup, older_archive } => (location, backup, older_archive),
+        bail!("{}", causes.join("; "));
     };
-    if location == place.location() {
-        mention_archive_beside(config, &arguments.file).await;
-    } else {
-        eprint_line(&format!("The newest backup is {}.", escape_controls(&location)));
+    eprint_lines(&report::gaps(survey));
+    if survey.clusters_in_question().len() > 1 {
+        eprint_lines(&report::histories(survey));
+        bail!("the source is of several clusters; nothing was changed. Name one archive or backup");
     }
-    if let Some(archive) = older_archive {
+    Ok(position)
+}
+
+/// Refuses if the source has later changes that cannot be read, unless the operator skips them.
+fn ensure_whole(arguments: &RestoreArguments, survey: &Survey, position: usize) -> Result<()> {
+    let mut is_whole = survey.histories[position].is_exact;
+    for caution in survey.cautions(position) {
+        let Caution::Unread(unread) = caution else { continue };
+        if !unread.is_named {
+            continue;
+        }
+        is_whole = false;
+        match unread.problem {
+            Problem::Locked(_) if !arguments.skip_damaged => {
+                bail!("{unread}; nothing was changed. Repeat the command with such a seal")
+            }
+            Problem::NoAnswer(_) => bail!("{unread}; nothing was changed"),
+            _ => {}
+        }
+    }
+    if is_whole {
+        return Ok(());
+    }
+    ensure!(
+        arguments.skip_damaged,
+        "the source is damaged; nothing was changed. Bring these files from another copy or from cold \
+         storage, or run `keystead recover`, which reads all places. Otherwise --skip-damaged goes on \
+         without them, and --until stops before them"
+    );
+    eprint_line("warning: keys and revocations that only the skipped files had are lost.");
+    Ok(())
+}
+
+/// Returns the state that a history had at a time, and lists what that leaves out.
+fn earlier_state(
+    arguments: &RestoreArguments,
+    survey: &Survey,
+    position: usize,
+    until: UnixMillis,
+) -> Result<RecoverySource> {
+    let history = &survey.histories[position];
+    // A damaged archive is a history of its own beside a backup that continues it.
+    let related = survey.histories.iter().filter(|other| history.continues(other));
+    let states = related.flat_map(|one| &one.sources).filter_map(|one| one.earlier_state.as_ref());
+    let latest = states.max_by_key(|one| (one.state.view().applied_index(), one.is_complete));
+    let earlier = latest.with_context(|| {
+        format!(
+            "the archive begins after {until}; nothing was changed. For the time before an earlier \
+             restore, name the folder archive-… of that time"
+        )
+    })?;
+    let view = earlier.state.view();
+    print_left_out(view, history.view())?;
+    for key in view.deletions_cancelled_in(history.view()) {
         eprint_line(&format!(
-            "warning: the archive {} ends before that backup, and is not used. It was turned off, or \
-             its end is missing.",
-            escape_controls(&archive)
+            "warning: key {key} is pending deletion again: the cancellation is left out."
         ));
     }
-    let (about, secrets) = (backup.info(), &arguments.root_key_args.secrets);
-    ensure_region(config, &about.region)?;
-    let seal = secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
-    Ok((RecoverySource::from_backup(backup, &[seal])?, Vec::new()))
+    if !history.is_exact {
+        eprint_line("warning: these lists lack what was in the files that cannot be read.");
+    }
+    if !earlier.is_complete {
+        ensure_whole(arguments, survey, position)?;
+        ensure!(
+            arguments.skip_damaged,
+            "the archive is damaged before {until}; nothing was changed. --skip-damaged goes on \
+             without the damaged files"
+        );
+    }
+    Ok(earlier.state.clone())
 }
 
-fn ensure_region(config: &Config, found: &Region) -> Result<()> {
-    ensure!(
-        *found == config.region,
-        "the backup is of Region {found}, the configuration of {}",
-        config.region
-    );
-    Ok(())
+/// Says why a backup is taken where there is an archive, too.
+async fn mention_archive(config: &Config, arguments: &RestoreArguments, history: &History) {
+    let backup = &history.sources[0];
+    if Path::new(&backup.location) == arguments.file {
+        return mention_archive_beside(config, &arguments.file).await;
+    }
+    eprint_line(&format!("The newest backup is {}.", escape_controls(&backup.location)));
+    if history.has_source(SourceKind::Archive) {
+        eprint_line("The archive ends before that backup.");
+    }
 }
 
 /// This is only a hint, so a place that cannot be listed is no error.
@@ -139,86 +226,6 @@ async fn mention_archive_beside(config: &Config, backup: &Path) {
             "warning: {place} also has an archive. Name that place to get the changes after this backup."
         ));
     }
-}
-
-async fn read_archive(
-    arguments: &RestoreArguments,
-    config: &Config,
-    archive: &ArchiveReader,
-) -> Result<(RecoverySource, Vec<ArchivedRecords>)> {
-    ensure_region(config, &archive.folder.id.region)?;
-    let options = ReadOptions { until: arguments.until, records_in: Some(&config.data_dir) };
-    let opened =
-        archive::read(archive, (config, &arguments.root_key_args.secrets), options).await?;
-    let OpenedArchive { end, restored: Restored { replayed, records }, keyring, seal } = opened;
-    let (view, findings) = replayed.stop.unwrap_or_else(|| (end.clone(), replayed.findings.len()));
-    if let Some(until) = arguments.until {
-        ensure!(view.clock() <= until, "the archive begins after {until}; nothing was changed");
-        print_left_out(&view, &end)?;
-        for key in view.deletions_cancelled_in(&end) {
-            eprint_line(&format!(
-                "warning: key {key} is pending deletion again: the cancellation is left out."
-            ));
-        }
-        if !replayed.findings.is_empty() {
-            eprint_line("warning: these lists lack what was in the damaged files.");
-        }
-    }
-    if findings > 0 {
-        ensure!(
-            arguments.skip_damaged,
-            "the archive is damaged; nothing was changed. Bring these files from another copy or an \
-             earlier version, or restore from another place. Otherwise --skip-damaged goes on without \
-             them, and --until stops before them"
-        );
-        eprint_line("warning: keys and revocations that only the damaged files had are lost.");
-    }
-    let roots = view.wrapped_root_keys();
-    if seal.kind().is_manual() && !roots.iter().any(|root| seal.matches(root)) {
-        eprint_line(&format!(
-            "warning: the seal that you gave is newer than this state, and will not unseal the node. \
-             You need an automatic seal in the configuration, or one of that time: {}.",
-            Vec::from_iter(roots.iter().map(|root| &*root.seal_id)).join(", ")
-        ));
-    }
-    let mut all_records = earlier_records(archive, &keyring, &config.data_dir).await;
-    all_records.extend(records);
-    if let Some(error) = all_records.iter().find_map(ArchivedRecords::failure) {
-        let cause = format!(
-            "cannot keep the archive's audit records in {}: {error}",
-            config.data_dir.display()
-        );
-        ensure!(
-            arguments.skip_damaged,
-            "{cause}; nothing was changed. --skip-damaged goes on without them"
-        );
-        eprint_line(&format!("warning: {cause}."));
-    }
-    Ok((RecoverySource::from_archive(view, replayed.term, &keyring)?, all_records))
-}
-
-/// Reads the audit records of earlier incarnations. The state does not depend on their archives.
-async fn earlier_records(
-    archive: &ArchiveReader,
-    keyring: &Keyring,
-    dir: &Path,
-) -> Vec<ArchivedRecords> {
-    let mut records = Vec::new();
-    for earlier in &archive.earlier {
-        let location = escape_controls(&earlier.folder.location);
-        eprint_line(&format!("Reading the audit records of {location}."));
-        let read =
-            earlier.restore(keyring, ReadOptions { until: None, records_in: Some(dir) }).await;
-        let is_whole =
-            |it: &Replayed| it.end.is_some() && it.findings.is_empty() && it.gaps.is_empty();
-        if !read.as_ref().is_ok_and(|read| is_whole(&read.replayed)) {
-            eprint_line(
-                "warning: some are missing; `keystead backup verify` with that folder says why.",
-            );
-        }
-        records.extend(read.ok().and_then(|read| read.records));
-    }
-    records
 }
 
 fn print_left_out(restored: &View, end: &View) -> Result<()> {
@@ -244,19 +251,4 @@ fn print_left_out(restored: &View, end: &View) -> Result<()> {
         &["Kind", "Later", "Name"],
         &Vec::from_iter(revocations),
     )
-}
-
-async fn restore_records(
-    config: &Config,
-    records: Vec<ArchivedRecords>,
-    through: u64,
-) -> Result<()> {
-    if records.is_empty() {
-        return Ok(());
-    }
-    let trail = open_audit(config)?;
-    for records in records.into_iter().filter(|records| records.failure().is_none()) {
-        records.add_to(&trail, through)?;
-    }
-    Ok(trail.close().await?)
 }

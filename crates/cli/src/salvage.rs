@@ -1,33 +1,25 @@
 //! `keystead cluster salvage`: compares the cluster with another of its histories, and adds keys.
 
-use std::fs::File;
-use std::io::Cursor;
-use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::slice;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
-use keystead_admin_api::proto::{CreateBackupRequest, SalvageKeyRequest};
-use keystead_backups::archive::ReadOptions;
-use keystead_backups::backup_search::find_archive;
-use keystead_config::Config;
-use keystead_crypto::seal::{self, Seal, WrappedRootKey};
-use keystead_lifecycle::backup::Backup;
-use keystead_lifecycle::boot::DATABASE_DIR;
-use keystead_lifecycle::recovery::{RecoverySource, inspect};
-use keystead_lifecycle::salvage::Salvage;
+use keystead_admin_api::proto::SalvageKeyRequest;
+use keystead_lifecycle::salvage::seal_request;
+use keystead_recovery::{History, Survey};
 use keystead_server::admin::AdminSocket;
 use keystead_state::salvage::Loss;
 use keystead_state::{Revocation, SALVAGE_VERSION};
-use keystead_types::{ClusterId, KeyArn, KeyId};
+use keystead_types::{KeyArn, KeyId};
 use serde_json::{Value, json};
 
-use crate::archive;
-use crate::output::{self, OutputFormat, print_section};
-use crate::recovery::RootKeyArguments;
+use crate::new_incarnation::RootKeyArguments;
+use crate::output::{self, OutputFormat, escape_controls, print_section};
 use crate::secret::{confirm, eprint_line};
+use crate::state_choice::eprint_lines;
+use crate::survey::{self, Access, Scope, report};
 
 /// Arguments of `keystead cluster salvage`.
 #[derive(Args)]
@@ -55,16 +47,26 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let config = arguments.root_key_args.config.harden_and_load()?;
     let socket = config.data_dir.join(AdminSocket::FILE_NAME);
     let mut client = AdminClient::connect_local(&socket).await?;
-    let salvage = open_both(&arguments, &config, &mut client).await?;
-    let (ours, theirs) = salvage.views();
-    let losses = ours.losses(theirs);
+    let scope = Scope::everything(Access::ReadOnly, slice::from_ref(&arguments.source));
+    let survey =
+        Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?.survey;
+    let position = survey.local_history().filter(|position| survey.histories[*position].serves());
+    let position = position.context("this node does not serve; run `keystead recover`")?;
+    let own = &survey.histories[position];
+    let ours = own.view();
+    let others = named_histories(&survey, own)?;
+    eprint_lines(&report::gaps(&survey));
+    let losses_by_history = Vec::from_iter(others.iter().map(|other| ours.losses(other.view())));
+    let losses = losses_by_history.concat();
     let chosen = choose(&arguments, &losses)?;
-    print_comparison(&arguments, &losses, &ours.revocations_in(theirs))?;
-    for key in ours.deletions_cancelled_in(theirs) {
+    let revocations = others.iter().flat_map(|other| ours.revocations_in(other.view()));
+    print_comparison(&arguments, &losses, &Vec::from_iter(revocations))?;
+    for key in others.iter().flat_map(|other| ours.deletions_cancelled_in(other.view())) {
         eprint_line(&format!(
             "warning: key {key} is pending deletion here, but not in the source."
         ));
     }
+    mention_other_sources(&survey, position);
     if chosen.is_empty() {
         let hint = if losses.is_empty() { "" } else { " Choose keys with --all or --key-id." };
         eprint_line(&format!("Nothing was added.{hint}"));
@@ -74,17 +76,10 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
         ours.cluster_version() >= SALVAGE_VERSION,
         "this needs cluster version {SALVAGE_VERSION}: upgrade all members first"
     );
-    let requests = chosen.iter().map(|loss| salvage.seal_request(&loss.key));
-    let requests: Vec<_> = requests.collect::<Result<_, _>>().context("nothing was changed")?;
     confirm(arguments.yes, &format!("Add {} of these to the cluster?", chosen.len()))?;
-    let source = arguments.source.display().to_string();
-    for (added, (loss, sealed_key)) in chosen.iter().zip(requests).enumerate() {
-        let request =
-            SalvageKeyRequest { region: String::new(), sealed_key, source: source.clone() };
-        let answer = client.root_of_trust().salvage_key(request).await.into_message();
-        answer.with_context(|| {
-            format!("add key {}, after {added} others; repeat the command to go on", loss.key.id)
-        })?;
+    for (other, losses) in others.iter().zip(&losses_by_history) {
+        let chosen = Vec::from_iter(losses.iter().filter(|loss| is_chosen(&arguments, loss)));
+        add_keys(&mut client, own, other, &chosen).await?;
     }
     let (added, left) = (chosen.len(), losses.len() - chosen.len());
     eprint_line(&format!("Added: {added}. Still missing: {left}."));
@@ -97,81 +92,55 @@ fn parse_key_id(text: &str) -> Result<KeyId, String> {
     by_arn.or_else(|| text.parse().ok()).ok_or_else(|| "it is not a key id or ARN".to_owned())
 }
 
-/// Reads the cluster's state from a new backup, and the other one from its source.
-async fn open_both(
-    arguments: &SalvageArguments,
-    config: &Config,
+/// Adds keys of another history to the cluster that serves.
+pub async fn add_keys(
     client: &mut AdminClient,
-) -> Result<Salvage> {
-    let request = CreateBackupRequest::default();
-    let mut parts = client.root_of_trust().create_backup(request).await.into_message()?;
-    let mut bytes = Vec::new();
-    while let Some(part) = AdminClient::next_message(&mut parts).await? {
-        bytes.extend_from_slice(&part.data);
+    own: &History,
+    other: &History,
+    losses: &[&Loss],
+) -> Result<()> {
+    let requests = losses.iter().map(|loss| seal_request(&own.state, &other.state, &loss.key));
+    let requests: Vec<_> = requests.collect::<Result<_, _>>()?;
+    let source = &other.sources[0].location;
+    for (added, (loss, sealed_key)) in losses.iter().zip(requests).enumerate() {
+        let request =
+            SalvageKeyRequest { region: String::new(), sealed_key, source: source.clone() };
+        let answer = client.root_of_trust().salvage_key(request).await.into_message();
+        answer.with_context(|| {
+            format!("add key {}, after {added} others; repeat the command to go on", loss.key.id)
+        })?;
     }
-    let backup = Backup::open(Cursor::new(bytes))?;
-    let (secrets, cluster) = (&arguments.root_key_args.secrets, backup.info().cluster);
-    let own = secrets.open_seal(&config.seals, &backup.info().wrapped_root_keys, cluster)?;
-    let ours = RecoverySource::from_backup(backup, slice::from_ref(&own))?;
-    if let Some(theirs) = open_archive(arguments, config, cluster).await? {
-        return Ok(Salvage::new(ours, theirs)?);
-    }
-    let find_seal = |roots: &[WrappedRootKey], found: ClusterId| {
-        ensure!(found == cluster, "it is of cluster {found}, and this is cluster {cluster}");
-        match seal::unseal(slice::from_ref(&own), roots, cluster) {
-            Ok(_) => Ok(own),
-            Err(_) => secrets.open_seal(&config.seals, roots, cluster),
-        }
-    };
-    let theirs = open_source(&arguments.source, find_seal);
-    let theirs = theirs.with_context(|| format!("read {}", arguments.source.display()))?;
-    Ok(Salvage::new(ours, theirs)?)
+    Ok(())
 }
 
-async fn open_archive(
-    arguments: &SalvageArguments,
-    config: &Config,
-    cluster: ClusterId,
-) -> Result<Option<RecoverySource>> {
-    if arguments.source.join(DATABASE_DIR).exists() {
-        return Ok(None);
-    }
-    let place = archive::parse_place(config, &arguments.source)?;
+/// Returns the histories of this cluster that the operator's source has. An archive may have several.
+fn named_histories<'s>(survey: &'s Survey, own: &History) -> Result<Vec<&'s History>> {
+    let cluster = own.view().cluster_id().context("this node has no state")?;
+    let named = survey.histories.iter().filter(|history| history.is_named());
     let found =
-        find_archive(&place, &config.region).await.with_context(|| format!("read {place}"))?;
-    let Some(found) = found else {
-        ensure!(place.s3().is_none(), "{place} has no archive of {}", config.region);
-        return Ok(None);
-    };
-    let other = found.folder.id.cluster;
-    ensure!(other == cluster, "the archive is of cluster {other}, and this is cluster {cluster}");
-    let opened =
-        archive::read(&found, (config, &arguments.root_key_args.secrets), ReadOptions::default())
-            .await?;
-    if !opened.restored.replayed.findings.is_empty() {
-        eprint_line("warning: the archive is damaged, so the lists may have gaps.");
+        Vec::from_iter(named.filter(|history| history.view().cluster_id() == Some(cluster)));
+    if !found.is_empty() {
+        return Ok(found);
     }
-    Ok(Some(RecoverySource::from_archive(opened.end, 0, &opened.keyring)?))
+    if let Some(other) = survey.clusters_in_question().into_iter().find(|other| *other != cluster) {
+        bail!("the source is of cluster {other}, and this is cluster {cluster}");
+    }
+    match survey.unread.iter().find(|unread| unread.is_named) {
+        Some(unread) => bail!("{unread}"),
+        None => bail!("the source has no state that can be read"),
+    }
 }
 
-fn open_source(
-    path: &Path,
-    find_seal: impl FnOnce(&[WrappedRootKey], ClusterId) -> Result<Seal>,
-) -> Result<RecoverySource> {
-    if !path.is_dir() {
-        let backup = Backup::open(File::open(path)?)?;
-        let seal = find_seal(&backup.info().wrapped_root_keys, backup.info().cluster)?;
-        return Ok(RecoverySource::from_backup(backup, &[seal])?);
+fn mention_other_sources(survey: &Survey, position: usize) {
+    for shortfall in survey.shortfalls(position) {
+        let other = &survey.histories[shortfall.other];
+        if !other.is_named() {
+            let source = escape_controls(&other.sources[0].to_string());
+            eprint_line(&format!(
+                "warning: {source} also has changes that the cluster lacks. `keystead recover` lists them."
+            ));
+        }
     }
-    let is_running = UnixStream::connect(path.join(AdminSocket::FILE_NAME)).is_ok();
-    ensure!(!is_running, "a node runs on it: stop it first");
-    let (node, doubts) = inspect(path)?
-        .context("it is not the data directory of a node; name one, an archive or a backup file")?;
-    if doubts.has_lost_data {
-        eprint_line("warning: the source has lost the end of its log, so the lists may have gaps.");
-    }
-    let seal = find_seal(&node.wrapped_root_keys, node.cluster_id)?;
-    Ok(RecoverySource::from_copy_of_data_dir(path, &node, &[seal])?)
 }
 
 fn choose<'l>(arguments: &SalvageArguments, losses: &'l [Loss]) -> Result<Vec<&'l Loss>> {
@@ -188,8 +157,8 @@ fn choose<'l>(arguments: &SalvageArguments, losses: &'l [Loss]) -> Result<Vec<&'
 }
 
 fn is_chosen(arguments: &SalvageArguments, loss: &Loss) -> bool {
-    loss.obstacle.is_none()
-        && (arguments.keys.contains(&loss.key.id) || (arguments.all && !loss.may_be_deleted))
+    let is_named = arguments.keys.contains(&loss.key.id) && loss.obstacle.is_none();
+    is_named || (arguments.all && loss.is_added_by_default())
 }
 
 fn print_comparison(

@@ -164,9 +164,13 @@ pub fn confirm(yes: bool, question: &str) -> Result<()> {
 
 /// Asks a question at the terminal, and returns whether the answer is "yes".
 pub fn ask_yes_no(question: &str) -> Result<bool> {
+    Ok(ask_line(&format!("{question} Enter \"yes\" to continue: "))? == "yes")
+}
+
+pub fn ask_line(prompt: &str) -> Result<String> {
     require_terminal()?;
-    write!(std::io::stderr(), "{question} Enter \"yes\" to continue: ")?;
+    write!(std::io::stderr(), "{prompt}")?;
     let mut answer = String::new();
     stdin().lock().read_line(&mut answer)?;
-    Ok(answer.trim() == "yes")
+    Ok(answer.trim().to_owned())
 }

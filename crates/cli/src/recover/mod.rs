@@ -1,0 +1,209 @@
+//! `keystead recover`: the one command for lost state. It surveys all sources, and carries out the plan.
+
+mod json;
+mod steps;
+
+use std::fs;
+use std::io::{IsTerminal, stdin};
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto::ChooseHistoryRequest;
+use keystead_config::Config;
+use keystead_lifecycle::boot::DATABASE_DIR;
+use keystead_lifecycle::recovery::set_aside;
+use keystead_recovery::{Action, Plan, SourceKind, Survey};
+use keystead_server::admin::{AdminSocket, DataDirectoryLock};
+use keystead_state::LINEAGE_VERSION;
+use keystead_state::proto::IncarnationCause;
+use prost::Message;
+
+use crate::new_incarnation::{self, NewIncarnation, RootKeyArguments};
+use crate::output::{OutputFormat, print_escaped, print_line, print_object};
+use crate::salvage::add_keys;
+use crate::secret::{ask_line, confirm};
+use crate::survey::{self, Access, Scope, Surveyed, report};
+
+/// Arguments of `keystead recover`.
+#[derive(Args)]
+pub struct RecoverArguments {
+    #[command(flatten)]
+    root_key_args: RootKeyArguments,
+    /// Only show the histories and the plan, and change nothing.
+    #[arg(long)]
+    plan: bool,
+    /// A further source: a backup, a directory, s3://BUCKET/PREFIX or an old data directory; may be repeated.
+    #[arg(long, value_name = "SOURCE")]
+    from: Vec<PathBuf>,
+    /// Go on with this history, as the plan names it, even if it lacks something that another has.
+    #[arg(long, value_name = "HISTORY")]
+    choose: Option<String>,
+    /// Do not add the keys that only the other histories have.
+    #[arg(long)]
+    no_salvage: bool,
+    /// Restore into an empty data directory as a drill, which writes to no place and replaces no cluster.
+    #[arg(long)]
+    drill: bool,
+    /// Do not ask for confirmation. This does not choose between histories.
+    #[arg(long)]
+    yes: bool,
+    /// Output format of --plan.
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table, requires = "plan")]
+    output: OutputFormat,
+}
+
+pub async fn run(arguments: RecoverArguments) -> Result<()> {
+    let config = arguments.root_key_args.config.harden_and_load()?;
+    if arguments.drill && config.data_dir.join(DATABASE_DIR).exists() {
+        bail!("a drill needs an empty data directory, and {} has data", config.data_dir.display());
+    }
+    let is_running = survey::is_running(&config.data_dir);
+    let mut lock = None;
+    if !arguments.plan && !is_running {
+        let created = fs::create_dir_all(&config.data_dir);
+        created.with_context(|| format!("create {}", config.data_dir.display()))?;
+        lock = Some(DataDirectoryLock::acquire(&config.data_dir)?);
+    }
+    let access = if lock.is_some() { Access::Exclusive } else { Access::ReadOnly };
+    let scope =
+        Scope { asks_members: !arguments.drill, ..Scope::everything(access, &arguments.from) };
+    let surveyed = Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?;
+    let survey = &surveyed.survey;
+    if arguments.output == OutputFormat::Json {
+        let position = match &arguments.choose {
+            Some(name) => Some(select(survey, Some(name))?),
+            None => survey.propose(|_| true),
+        };
+        let plan = position.map(|position| survey.plan(position));
+        return print_object(true, &json::describe(survey, plan.as_ref()));
+    }
+    print_lines(&report::histories(survey))?;
+    print_lines(&report::gaps(survey))?;
+    let mut plan = survey.plan(select(survey, arguments.choose.as_deref())?);
+    let advice = steps::Advice {
+        config: &config,
+        is_running,
+        is_drill: arguments.drill,
+        salvages: !arguments.no_salvage,
+    };
+    print_lines(&advice.describe_plan(survey, &plan))?;
+    if arguments.plan {
+        return print_lines(&advice.after_plan(survey, &plan, arguments.choose.is_some()));
+    }
+    if plan.needs_choice() && arguments.choose.is_none() {
+        let chosen = ask_for_history(&arguments, survey, &plan)?;
+        if chosen != plan.history {
+            plan = survey.plan(chosen);
+            print_lines(&advice.describe_plan(survey, &plan))?;
+        }
+    }
+    Box::pin(carry_out(&arguments, &advice, surveyed, &plan)).await
+}
+
+fn select(survey: &Survey, chosen: Option<&str>) -> Result<usize> {
+    match chosen {
+        Some(name) => survey.find(name).with_context(|| {
+            format!(
+                "there is no history {name:?}; nothing was changed. A history gets a new name with \
+                 each change, so choose again from this list"
+            )
+        }),
+        None => survey.propose(|_| true).context(
+            "no state of a cluster can be read; nothing was changed. Check that the right disk is \
+             mounted. If other members serve, start this node, and it joins them. Otherwise name a \
+             backup or an archive with --from, and bring one of its seals",
+        ),
+    }
+}
+
+fn ask_for_history(arguments: &RecoverArguments, survey: &Survey, plan: &Plan) -> Result<usize> {
+    let proposed = survey.name_of(plan.history);
+    ensure!(
+        !arguments.yes && stdin().is_terminal(),
+        "this plan needs your choice, and --yes is none; nothing was changed. {}",
+        steps::how_to_choose(&proposed)
+    );
+    let name = ask_line(&format!("Enter the history to go on with, such as {proposed}: "))?;
+    ensure!(!name.is_empty(), "nothing was changed");
+    select(survey, Some(&name))
+}
+
+async fn carry_out(
+    arguments: &RecoverArguments,
+    advice: &steps::Advice<'_>,
+    surveyed: Surveyed<'_>,
+    plan: &Plan,
+) -> Result<()> {
+    let config = advice.config;
+    let survey = &surveyed.survey;
+    if let Some(obstacle) = advice.obstacle(plan) {
+        bail!("nothing was changed. {obstacle}");
+    }
+    let steps = advice.left_to_do(survey, plan);
+    match plan.action {
+        Action::Nothing | Action::Start => {}
+        Action::Keep => {
+            confirm(arguments.yes, "Keep this history?")?;
+            keep(config, survey, plan, advice.salvages).await?;
+        }
+        Action::Rejoin => {
+            confirm(arguments.yes, "Set this node's data aside?")?;
+            let aside = set_aside(&config.data_dir)?;
+            print_escaped(&format!("The data of this node is now in {}.", aside.display()))?;
+        }
+        Action::Begin => {
+            let history = &survey.histories[plan.history];
+            if !arguments.drill {
+                new_incarnation::ensure_members_stopped(&surveyed, &history.state).await?;
+            }
+            let has_node =
+                survey.local_history().is_some() || history.has_source(SourceKind::Member);
+            let cause = match (arguments.drill, has_node) {
+                (true, _) => IncarnationCause::Drill,
+                (false, true) => IncarnationCause::Recovery,
+                (false, false) => IncarnationCause::Restore,
+            };
+            let others = plan.shortfalls.iter().filter(|_| advice.salvages);
+            let new = NewIncarnation {
+                state: history.state.clone(),
+                cause,
+                salvage_from: others.map(|one| survey.histories[one.other].state.clone()).collect(),
+                may_lack_records: arguments.choose.is_some(),
+            };
+            let prepared = new.prepare(config, surveyed)?;
+            confirm(arguments.yes, "Make this node the only member of the cluster?")?;
+            prepared.begin(config).await?;
+        }
+    }
+    print_lines(&steps)
+}
+
+/// Records the choice last, so that an interrupted command offers the missing keys again.
+async fn keep(config: &Config, survey: &Survey, plan: &Plan, salvages: bool) -> Result<()> {
+    let own = &survey.histories[plan.history];
+    ensure!(
+        own.view().cluster_version() >= LINEAGE_VERSION,
+        "this needs cluster version {LINEAGE_VERSION}; nothing was changed. Upgrade all members, or \
+         add the keys with `keystead cluster salvage`"
+    );
+    let mut client =
+        AdminClient::connect_local(&config.data_dir.join(AdminSocket::FILE_NAME)).await?;
+    for shortfall in plan.shortfalls.iter().filter(|_| salvages) {
+        let losses =
+            Vec::from_iter(shortfall.keys.iter().filter(|loss| loss.is_added_by_default()));
+        add_keys(&mut client, own, &survey.histories[shortfall.other], &losses).await?;
+    }
+    let request = ChooseHistoryRequest {
+        region: String::new(),
+        choice: survey.choice_for(own.view()).encode_to_vec(),
+        incarnation: own.view().incarnation().0,
+    };
+    client.root_of_trust().choose_history(request).await.into_message()?;
+    print_line("The cluster has recorded your choice.")
+}
+
+fn print_lines(lines: &[String]) -> Result<()> {
+    lines.iter().try_for_each(|line| print_escaped(line))
+}

@@ -1,0 +1,231 @@
+//! Puts a plan into words: what the command will do, and what is then left to the operator.
+
+use keystead_config::Config;
+use keystead_recovery::{Action, Plan, SourceKind, Survey};
+
+use crate::platform::Platform;
+use crate::survey::report;
+
+pub struct Advice<'a> {
+    pub config: &'a Config,
+    /// Whether this machine's node is running.
+    pub is_running: bool,
+    pub is_drill: bool,
+    pub salvages: bool,
+}
+
+pub fn how_to_choose(proposed: &str) -> String {
+    format!(
+        "To accept the plan, {}. To see the plan for another history, add `--plan --choose HISTORY`.",
+        Platform::detect().choose(proposed)
+    )
+}
+
+impl Advice<'_> {
+    pub fn describe_plan(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
+        let name = survey.name_of(plan.history);
+        let serves = survey.histories[plan.history].serves();
+        let summary = match plan.action {
+            Action::Nothing => format!("nothing. This node serves history {name}."),
+            Action::Keep => format!(
+                "keep history {name}, which this node serves, and record that it replaces the others."
+            ),
+            Action::Start if serves => format!("no recovery. Other members serve history {name}."),
+            Action::Start => format!("no recovery. A majority of the members has history {name}."),
+            Action::Rejoin => format!(
+                "set this node's data aside, so that it can join the members that have history {name}."
+            ),
+            Action::Begin if self.is_drill => format!("restore history {name} as a drill."),
+            Action::Begin => {
+                format!("go on with history {name}, with this node as the only member at first.")
+            }
+        };
+        let mut lines = vec![String::new(), format!("Plan: {summary}")];
+        if plan.shortfalls.is_empty() && plan.cautions.is_empty() {
+            let history = &survey.histories[plan.history];
+            lines.push(match survey.histories.iter().all(|other| history.continues(other)) {
+                true => "It has every change of the sources that were read.".to_owned(),
+                false => {
+                    "It lacks nothing of its cluster, except what was given up before.".to_owned()
+                }
+            });
+        }
+        lines.extend(report::shortfalls(survey, plan.history, &plan.shortfalls));
+        if !self.salvaged_keys(plan).is_empty() {
+            lines.push(
+                "The missing keys are added where that is possible, and arrive disabled.".into(),
+            );
+        }
+        lines.extend(plan.cautions.iter().map(|caution| format!("Take care: {caution}.")));
+        if plan.action == Action::Begin && !self.is_drill {
+            lines.push(
+                "Do this on one machine only, and only if the members that do not answer are lost. \
+                 If they are just stopped, start them and repeat this command."
+                    .to_owned(),
+            );
+        }
+        lines
+    }
+
+    /// Returns what the operator must do before the plan can be carried out.
+    pub fn obstacle(&self, plan: &Plan) -> Option<String> {
+        if matches!(plan.action, Action::Nothing | Action::Keep) {
+            return None;
+        }
+        if !plan.must_stop.is_empty() {
+            return Some(format!(
+                "These members serve another history: {}. Stop them, and repeat this command.",
+                plan.must_stop.join(", ")
+            ));
+        }
+        let needs_directory = plan.action != Action::Start;
+        (self.is_running && needs_directory)
+            .then(|| Platform::detect().stop_and_repeat(self.config))
+    }
+
+    pub fn after_plan(&self, survey: &Survey, plan: &Plan, is_chosen: bool) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.obstacle(plan));
+        match plan.action {
+            Action::Nothing | Action::Start => lines.extend(self.left_to_do(survey, plan)),
+            _ if plan.needs_choice() && !is_chosen => {
+                lines.push(
+                    "Nothing was changed. Without --plan, the command needs your choice.".into(),
+                );
+                lines.push(how_to_choose(&survey.name_of(plan.history)));
+            }
+            _ => lines.push("Nothing was changed. Without --plan, the command does this.".into()),
+        }
+        lines
+    }
+
+    pub fn left_to_do(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
+        let mut steps =
+            Vec::from_iter(self.node_steps(survey, plan).into_iter().map(|it| vec![it]));
+        if matches!(plan.action, Action::Keep | Action::Begin) {
+            steps.extend(self.key_steps(survey, plan));
+        }
+        let mut lines = Vec::new();
+        for (position, step) in steps.iter().enumerate() {
+            if position == 0 {
+                lines.extend([String::new(), "Left to do:".to_owned()]);
+            }
+            lines.push(format!("{}. {}", position + 1, step[0]));
+            lines.extend(step[1..].iter().map(|item| format!("     {item}")));
+        }
+        lines
+    }
+
+    fn node_steps(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
+        let platform = Platform::detect();
+        let mut steps = Vec::new();
+        match plan.action {
+            Action::Nothing | Action::Keep => {
+                let is_behind = |source: &&keystead_recovery::Source| {
+                    source.kind == SourceKind::Member
+                        && (!source.serves() || plan.must_stop.contains(&source.location))
+                };
+                let members = survey.nodes().map(|(source, _)| source).filter(is_behind);
+                let names = Vec::from_iter(members.map(|source| source.location.as_str()));
+                if !names.is_empty() {
+                    steps.push(platform.recover_others(&names.join(", ")));
+                }
+                if plan.action == Action::Keep {
+                    steps.push("Stop every other cluster that runs with one of the other histories.".into());
+                }
+            }
+            Action::Start if self.is_running => steps.push(
+                "This node runs, but does not serve yet. If that lasts, run `keystead diagnose`: it may \
+                 be sealed, or unable to reach the other members."
+                    .to_owned(),
+            ),
+            Action::Start | Action::Rejoin => {
+                let is_new = plan.action == Action::Rejoin || survey.local_node().is_none();
+                if is_new && !self.can_join() {
+                    steps.push(
+                        "Run `keystead cluster join` here, with a token of `keystead cluster \
+                         token` from a member that serves."
+                            .to_owned(),
+                    );
+                }
+                steps.push(platform.start_node());
+                if !plan.shortfalls.is_empty() {
+                    steps.push(
+                        "Once it serves, run `keystead recover` here again. That adds the missing \
+                         keys, and lists the revocations to repeat."
+                            .to_owned(),
+                    );
+                }
+            }
+            Action::Begin if self.is_drill => {
+                steps.push(platform.start_node());
+                steps.push(
+                    "Decrypt something. Then stop the node, and delete its data directory and its \
+                     seal. On the real cluster, run `keystead backup record-drill`."
+                        .to_owned(),
+                );
+            }
+            Action::Begin => {
+                steps.push(platform.start_node());
+                let had_members = survey.nodes().any(|(_, node)| node.members.len() > 1);
+                if had_members || !self.config.cluster.seeds.is_empty() {
+                    steps.extend(platform.add_members(self.config));
+                }
+            }
+        }
+        steps
+    }
+
+    /// Each step has a sentence, and then its items.
+    fn key_steps(&self, survey: &Survey, plan: &Plan) -> Vec<Vec<String>> {
+        let mut revocations = Vec::new();
+        let mut left_out = Vec::new();
+        for shortfall in &plan.shortfalls {
+            revocations.extend(report::revocations(shortfall));
+            let source = &survey.histories[shortfall.other].sources[0];
+            for loss in &shortfall.keys {
+                if !self.salvages || !loss.is_added_by_default() {
+                    left_out.push(format!("in {source}: {}", report::missing_key(loss)));
+                }
+            }
+        }
+        let lists = [
+            (
+                "Repeat these revocations of the other histories, unless this history has made the \
+                 difference:",
+                revocations,
+            ),
+            (
+                "Check the policies of the added keys, and run `keystead key enable` for those in use:",
+                self.salvaged_keys(plan),
+            ),
+            (
+                "These keys were not added. Keep their sources, for `keystead cluster salvage SOURCE \
+                 --key-id KEY`:",
+                left_out,
+            ),
+        ];
+        let mut steps = Vec::new();
+        for (sentence, mut items) in lists {
+            items.sort();
+            items.dedup();
+            if !items.is_empty() {
+                items.insert(0, sentence.to_owned());
+                steps.push(items);
+            }
+        }
+        steps
+    }
+
+    fn salvaged_keys(&self, plan: &Plan) -> Vec<String> {
+        if !self.salvages || !matches!(plan.action, Action::Keep | Action::Begin) {
+            return Vec::new();
+        }
+        let losses = plan.shortfalls.iter().flat_map(|shortfall| &shortfall.keys);
+        losses.filter(|loss| loss.is_added_by_default()).map(report::missing_key).collect()
+    }
+
+    fn can_join(&self) -> bool {
+        let cluster = &self.config.cluster;
+        !cluster.seeds.is_empty() && cluster.join_secret_file.as_ref().is_some_and(|it| it.exists())
+    }
+}
