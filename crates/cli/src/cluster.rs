@@ -32,7 +32,9 @@ use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
-use crate::{cluster_creation, cluster_time, member_removal, recovery, repair, salvage, seal};
+use crate::{
+    cluster_creation, cluster_recovery, cluster_time, member_removal, repair, salvage, seal,
+};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -53,6 +55,9 @@ pub enum ClusterCommand {
         /// Add a passphrase seal; prompts for the passphrase.
         #[arg(long)]
         passphrase: bool,
+        /// Create an empty cluster although this node finds audit records or backups of an earlier one.
+        #[arg(long)]
+        ignore_earlier_cluster: bool,
     },
     /// Let new nodes that run with cluster.expect create a cluster, and wait for it.
     Create {
@@ -66,7 +71,7 @@ pub enum ClusterCommand {
     /// member.
     Join(JoinArguments),
     /// Recover the cluster from this node alone after the permanent loss of the majority.
-    Recover(recovery::RecoverArguments),
+    Recover(cluster_recovery::RecoverArguments),
     /// Replace the state of a member that has diverged by the state of the majority.
     Repair(repair::RepairArguments),
     /// List the keys and revocations that only a backup or an old data directory has, and add keys.
@@ -147,13 +152,21 @@ pub struct MemberArguments {
 pub async fn run(command: ClusterCommand) -> Result<()> {
     let region = String::new();
     match command {
-        ClusterCommand::Init { config, account, apply, shares, passphrase } => {
-            init(&config, account, apply.as_deref(), shares, passphrase).await
+        ClusterCommand::Init {
+            config,
+            account,
+            apply,
+            shares,
+            passphrase,
+            ignore_earlier_cluster,
+        } => {
+            init(&config, account, apply.as_deref(), shares, passphrase, ignore_earlier_cluster)
+                .await
         }
         ClusterCommand::Create { config, ignore_earlier_cluster } => {
             cluster_creation::run(&config, ignore_earlier_cluster).await
         }
-        ClusterCommand::Recover(arguments) => recovery::recover(&arguments).await,
+        ClusterCommand::Recover(arguments) => cluster_recovery::run(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Salvage(arguments) => salvage::run(arguments).await,
         ClusterCommand::ConfirmTime(arguments) => cluster_time::confirm_time(arguments).await,
@@ -194,8 +207,16 @@ async fn init(
     declared: Option<&Path>,
     shares: Option<(u8, u8)>,
     passphrase: bool,
+    ignore_earlier_cluster: bool,
 ) -> Result<()> {
     let config = arguments.harden_and_load()?;
+    let place = DataLocation::Folder(config.data_dir.clone());
+    if boot::read_metadata(&place)?.is_none() {
+        ensure_no_other_cluster(&config).await?;
+        if !ignore_earlier_cluster {
+            cluster_creation::ensure_no_earlier_cluster(&config).await?;
+        }
+    }
     let declared = match declared {
         Some(path) => {
             let state = keystead_config::declared::read(path)?;
@@ -205,10 +226,6 @@ async fn init(
         }
         None => None,
     };
-    let place = DataLocation::Folder(config.data_dir.clone());
-    if boot::read_metadata(&place)?.is_none() {
-        ensure_no_other_cluster(&config).await?;
-    }
     if (passphrase || shares.is_some()) && boot::read_metadata(&place)?.is_some() {
         bail!(
             "{} already has a root key and its seals; nothing was changed. If `cluster init` was \

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use keystead_config::Config;
 use keystead_lifecycle::cluster::{CreationProgress, EARLIER_CLUSTER_ADVICE, request_creation};
+use keystead_node::earlier_cluster::{Failure, search_before_init};
 use keystead_node::setup::read_join_credential;
 use keystead_raft::peer::join::Creation;
 
@@ -54,4 +56,18 @@ pub async fn run(arguments: &ConfigArguments, ignore_earlier_cluster: bool) -> R
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// The same guard for `cluster init`.
+pub async fn ensure_no_earlier_cluster(config: &Config) -> Result<()> {
+    let search = Box::pin(search_before_init(config)).await?;
+    for Failure { place, error } in search.failures {
+        let warning = format!("warning: cannot look for an earlier cluster in {place}: {error}");
+        eprint_line(&escape_controls(&warning));
+    }
+    let Some(found) = search.found else { return Ok(()) };
+    bail!(
+        "no cluster was created, because an earlier one has left {found}. To get its keys back, run \
+         `keystead recover`. To begin without them, add --ignore-earlier-cluster"
+    )
 }

@@ -1,7 +1,6 @@
 //! Looks for what an earlier cluster has left beside an empty data directory. That tells lost or
 //! unmounted disks from a first start.
 
-use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -12,64 +11,105 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use keystead_audit::AuditTrail;
 use keystead_audit_store::{LogName, Position, Record, Store, split_lines};
-use keystead_backups::archive::find_archives;
-use keystead_backups::backup_search::{directory_has_backups, has_backups};
 use keystead_config::Config;
+use keystead_recovery::{Inventory, Place, Problem};
+
+use crate::audit::open_audit;
+use crate::setup::configured_places;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PLAIN_FILE_HEAD_BYTES: u64 = 1 << 20;
 
-/// Describes a place of this node that has audit records or backups, if there is one.
-pub(crate) async fn find(config: &Config, audit: Arc<AuditTrail>) -> Option<String> {
-    let mut searches = FuturesUnordered::new();
-    if let Some(dir) = audit.store().map(|store| store.dir().display().to_string()) {
-        let search = blocking(move || audit.store().map_or(Ok(false), store_has_records));
-        searches.push(look_for("audit records", dir, search).boxed());
-    }
-    if let Some(path) = &config.audit.plain_file {
-        let file = path.clone();
-        let search = blocking(move || file_has_records(&file));
-        searches.push(look_for("audit records", path.display(), search).boxed());
-    }
-    if let Some(backups) = &config.backups {
-        let search = directory_has_backups(&backups.dir, &config.region);
-        searches.push(look_for("backups", backups.dir.display(), search).boxed());
-        for place in &backups.copy_destinations {
-            searches.push(look_for("backups", place, has_backups(place, &config.region)).boxed());
-        }
-        for place in &backups.archive_destinations {
-            let search = async {
-                Ok(!find_archives(place.storage(), &config.region, false).await?.is_empty())
-            };
-            searches.push(look_for("an archive", place, search).boxed());
-        }
-    }
-    loop {
-        if let Some(found) = searches.next().await? {
-            return Some(found);
-        }
-    }
+#[derive(Default)]
+pub struct Search {
+    /// Describes a place that has audit records, backups or an archive.
+    pub found: Option<String>,
+    /// The places that cannot be read. They do not prevent a first start: a bucket may be set up later.
+    pub failures: Vec<Failure>,
 }
 
-/// A place that cannot be read does not prevent a first start: a bucket may be set up later.
-async fn look_for(
-    what: &str,
-    place: impl Display,
-    search: impl Future<Output = io::Result<bool>>,
-) -> Option<String> {
+pub struct Failure {
+    pub place: String,
+    pub error: io::Error,
+}
+
+/// Searches for a node that starts, and logs the failures.
+pub(crate) async fn find(config: &Config, audit: Arc<AuditTrail>) -> Option<String> {
+    let Search { found, failures } = search(config, Some(audit)).await;
+    for Failure { place, error } in failures {
+        tracing::warn!(%place, %error, "cannot look for an earlier cluster's files");
+    }
+    found
+}
+
+/// Searches for `cluster init`, which must not create an audit trail on the way.
+pub async fn search_before_init(config: &Config) -> anyhow::Result<Search> {
+    let dirs = config.audit.directories(&config.data_dir);
+    if !dirs.iter().any(|dir| dir.join(LogName::Requests.as_str()).is_dir()) {
+        return Ok(search(config, None).await);
+    }
+    let audit = open_audit(config)?;
+    let found = search(config, Some(Arc::clone(&audit))).await;
+    audit.close().await?;
+    Ok(found)
+}
+
+async fn search(config: &Config, audit: Option<Arc<AuditTrail>>) -> Search {
+    let mut searches = FuturesUnordered::new();
+    if let Some(audit) = audit
+        && let Some(dir) = audit.store().map(|store| store.dir().display().to_string())
+    {
+        let search = records(move || audit.store().map_or(Ok(false), store_has_records));
+        searches.push(look_in(dir, search).boxed());
+    }
+    if let Some(path) = config.audit.plain_file.clone() {
+        let name = path.display().to_string();
+        searches.push(look_in(name, records(move || file_has_records(&path))).boxed());
+    }
+    for place in configured_places(config) {
+        searches.push(look_in(place.storage.name().to_owned(), states(config, place)).boxed());
+    }
+    let mut result = Search::default();
+    while result.found.is_none() {
+        match searches.next().await {
+            Some(Ok(found)) => result.found = found,
+            Some(Err(failure)) => result.failures.push(failure),
+            None => break,
+        }
+    }
+    result
+}
+
+async fn look_in(
+    place: String,
+    search: impl Future<Output = io::Result<Option<&'static str>>>,
+) -> Result<Option<String>, Failure> {
     let found = tokio::time::timeout(TIMEOUT, search).await;
     match found.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(found) => found.then(|| format!("{what} in {place}")),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => {
-            tracing::warn!(%place, %error, "cannot look for an earlier cluster's files");
-            None
-        }
+        Ok(found) => Ok(found.map(|what| format!("{what} in {place}"))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure { place, error }),
     }
 }
 
-async fn blocking(work: impl FnOnce() -> io::Result<bool> + Send + 'static) -> io::Result<bool> {
-    tokio::task::spawn_blocking(work).await?
+async fn states(config: &Config, place: Place) -> io::Result<Option<&'static str>> {
+    let inventory = Inventory::list(&[place], &config.region).await;
+    if !inventory.archives.is_empty() {
+        return Ok(Some("an archive"));
+    }
+    if !inventory.backups.is_empty() {
+        return Ok(Some("backups"));
+    }
+    match inventory.unread.iter().find(|unread| !matches!(unread.problem, Problem::Missing(_))) {
+        Some(unread) => Err(io::Error::other(unread.to_string())),
+        None => Ok(None),
+    }
+}
+
+async fn records(
+    has_records: impl FnOnce() -> io::Result<bool> + Send + 'static,
+) -> io::Result<Option<&'static str>> {
+    Ok(tokio::task::spawn_blocking(has_records).await??.then_some("audit records"))
 }
 
 fn store_has_records(store: &Store) -> io::Result<bool> {

@@ -5,7 +5,7 @@ mod admin_listeners;
 pub mod audit;
 pub mod declared;
 pub mod dev;
-mod earlier_cluster;
+pub mod earlier_cluster;
 pub mod production;
 pub mod serve;
 pub mod setup;
