@@ -9,6 +9,7 @@ mod situation;
 use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -22,7 +23,10 @@ use tokio::process::Command;
 use crate::output;
 use crate::secret::eprint_line;
 use crate::server::ConfigArguments;
-use program::{stdout_of, within_timeout};
+use program::{stdout_of, stdout_within, within_timeout};
+
+/// A member that does not answer takes five seconds of this.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Arguments of `keystead diagnose`.
 #[derive(Args)]
@@ -43,7 +47,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         None => log::from_journal().await,
     };
     let node = match Config::load(path) {
-        Ok(config) => Ok(node_report(&config).await),
+        Ok(config) => Ok(node_report(&config, path).await),
         Err(error) => Err(error),
     };
     let (settings, redacted, log) = match RedactedConfig::load(path) {
@@ -75,7 +79,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     Ok(())
 }
 
-async fn node_report(config: &Config) -> Value {
+async fn node_report(config: &Config, file: &Path) -> Value {
     let command_json = |command| command_json(command, &config.data_dir);
     let (status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
         command_json("status"),
@@ -88,8 +92,13 @@ async fn node_report(config: &Config) -> Value {
     );
     let (status, seals) = (value_or_error(status), value_or_error(seals));
     let situations = situation::find(&status, &seals, config, keystead_region::clock::now());
+    let mut survey = Value::Null;
+    if situations.iter().any(|situation| situation.needs_survey()) {
+        survey = value_or_error(survey_report(file).await);
+    }
     json!({
         "Situations": situations.into_iter().map(situation::Situation::to_json).collect::<Value>(),
+        "Survey": survey,
         "Warnings": config.warnings(),
         "Files": machine::describe_files(config),
         "Status": status,
@@ -100,6 +109,24 @@ async fn node_report(config: &Config) -> Value {
         "Ready": value_or_error(ready),
         "Metrics": value_or_error(metrics),
     })
+}
+
+/// Returns the survey of `keystead recover --plan`, with counts in place of the names of keys and users.
+async fn survey_report(config_file: &Path) -> Result<Value> {
+    let mut own = Command::new("/proc/self/exe");
+    own.args(["recover", "--plan", "--output", "json", "--config"]).arg(config_file);
+    let output = stdout_within(SURVEY_TIMEOUT, &mut own).await;
+    let output = output.context("run `keystead recover --plan`")?;
+    let mut survey: Value = serde_json::from_slice(&output)?;
+    for history in survey["Histories"].as_array_mut().into_iter().flatten() {
+        let shortfalls = history["Lacks"].as_array_mut().into_iter().flatten();
+        for field in shortfalls.filter_map(Value::as_object_mut).flat_map(|one| one.values_mut()) {
+            if let Value::Array(names) = field {
+                *field = names.len().into();
+            }
+        }
+    }
+    Ok(survey)
 }
 
 /// Runs a `keystead` subcommand and returns its JSON output, which the report includes as it is.

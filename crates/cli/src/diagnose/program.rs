@@ -1,5 +1,6 @@
 //! Runs external programs, with a timeout, for the report of `keystead diagnose`.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -9,12 +10,20 @@ use tokio::process::Command;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn within_timeout<T>(part: impl Future<Output = T>) -> Result<T> {
-    let result = tokio::time::timeout(TIMEOUT, part).await;
-    result.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))
+    within(TIMEOUT, part).await
+}
+
+async fn within<T>(limit: Duration, part: impl Future<Output = T>) -> Result<T> {
+    let result = tokio::time::timeout(limit, part).await;
+    result.ok().with_context(|| format!("no answer within {limit:?}"))
 }
 
 pub async fn stdout_of(command: &mut Command) -> Result<Vec<u8>> {
-    let output = within_timeout(command.kill_on_drop(true).output()).await??;
+    stdout_within(TIMEOUT, command).await
+}
+
+pub async fn stdout_within(limit: Duration, command: &mut Command) -> Result<Vec<u8>> {
+    let output = within(limit, command.stdin(Stdio::null()).kill_on_drop(true).output()).await??;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(output.stdout)
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use keystead_config::Config;
 use keystead_lifecycle::recovery::{RecoveryError, inspect};
-use keystead_raft::{DiskVerdict, OpenError};
+use keystead_raft::{DiskVerdict, ForkCause, OpenError};
 use keystead_state::ClockLeap;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 /// With less, a full disk is the likely reason why a node has stopped.
 const MIN_FREE_BYTES: u64 = 1 << 20;
 const MAX_CLOCK_AHEAD_MS: u64 = 60_000;
+const RECOVER: &str = "Keep every data directory, and run `keystead recover`.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Situation {
@@ -25,6 +26,7 @@ pub enum Situation {
     RolledBack,
     Forked,
     BehindArchive,
+    Replaced,
     Diverged,
     OtherIncarnation,
     ClockLeapt,
@@ -50,9 +52,8 @@ impl Situation {
             Self::NoQuorum => (
                 "The node knows no leader.",
                 "Start the missing members with their disks. If they run, compare their clocks, and \
-                 look for refused connections in the log. Only if the disks of a majority are lost, \
-                 stop all members and run `keystead cluster recover` on the one with the highest \
-                 `Last log entry` in `keystead status`. Keep every data directory.",
+                 look for refused connections in the log. If disks are lost, keep every data \
+                 directory, and run `keystead recover`.",
             ),
             Self::NotReady => (
                 "The node serves no requests.",
@@ -65,22 +66,18 @@ impl Situation {
             ),
             Self::RolledBack => (
                 "The disk of this node was rolled back, and the node refuses to start on it.",
-                "If a majority of the members serves, move the data directory aside and start the \
-                 node. Otherwise stop all members, and run `keystead cluster recover` on one that \
-                 was not rolled back. Keep the directory for `keystead cluster salvage`.",
+                RECOVER,
             ),
             Self::Forked => (
                 "The members have different histories, and each may have the only copy of a key.",
-                "If another member reports BehindArchive, follow its advice. Otherwise: \
-                 Keep every data directory. Stop all members, and run `keystead cluster recover \
-                 --choose-this-state` on one that was not rolled back; `keystead backup compare` \
-                 shows what each has. Then add the keys of the others with `keystead cluster salvage`.",
+                RECOVER,
             ),
-            Self::BehindArchive => (
-                "The cluster was rolled back: its archive has changes that it lacks.",
-                "Stop all members, move their data directories aside, and run `keystead backup \
-                 restore` with the place whose archive reaches furthest. Keep the directories for \
-                 `keystead cluster salvage`.",
+            Self::BehindArchive => {
+                ("The cluster was rolled back: its archive has changes that it lacks.", RECOVER)
+            }
+            Self::Replaced => (
+                "The archive shows that a recovery or a restore has replaced this cluster.",
+                RECOVER,
             ),
             Self::Diverged => (
                 "The state of this node differs from the majority's.",
@@ -88,11 +85,9 @@ impl Situation {
                  been rolled back. Otherwise run `keystead cluster repair` while the node runs. It \
                  keeps a copy of this state for `keystead cluster salvage`.",
             ),
-            Self::OtherIncarnation => (
-                "Nodes from before and after a recovery or a restore run side by side.",
-                "`keystead status` names the incarnations. Stop the nodes of the one that you do \
-                 not want, and add their keys with `keystead cluster salvage`.",
-            ),
+            Self::OtherIncarnation => {
+                ("Nodes from before and after a recovery or a restore run side by side.", RECOVER)
+            }
             Self::ClockLeapt => (
                 "The Region's clock has leapt, which holds deletions.",
                 "If the cluster was really off for so long, run `keystead cluster confirm-time`. \
@@ -106,25 +101,36 @@ impl Situation {
             Self::Empty => (
                 "The data directory belongs to no cluster.",
                 "Check that the right disk is mounted. If other members serve, start the node to \
-                 let it join. If all disks are lost, run `keystead backup restore`.",
+                 let it join. Otherwise run `keystead recover`.",
             ),
-            Self::Damaged => (
-                "The database of this node is damaged.",
-                "Move the data directory aside. If other members serve, start the node to let it \
-                 join. Otherwise run `keystead cluster recover` on an intact member, or else \
-                 `keystead backup restore`.",
-            ),
+            Self::Damaged => ("The database of this node is damaged.", RECOVER),
             Self::NoAnswer => (
                 "The node is stopped or hangs. It has recorded no fault of its disk.",
-                "Read its log, and under systemd `systemctl status keystead`. Only if the cluster \
-                 was recovered or restored without it, move its data directory aside. Start it \
-                 with `keystead server`, which checks the disk and asks the members.",
+                "Read its log, and under systemd `systemctl status keystead`. Start it with `keystead \
+                 server`, which checks the disk and asks the members. If the cluster was recovered \
+                 without it, run `keystead recover` first.",
             ),
             Self::Unknown => (
                 "The node does not answer, and its data directory cannot be read.",
                 "Repeat this as the user that runs the node.",
             ),
         }
+    }
+
+    /// Whether other sources may have state that this node lacks.
+    pub fn needs_survey(self) -> bool {
+        matches!(
+            self,
+            Self::NoQuorum
+                | Self::RolledBack
+                | Self::Forked
+                | Self::BehindArchive
+                | Self::Replaced
+                | Self::OtherIncarnation
+                | Self::Empty
+                | Self::Damaged
+                | Self::NoAnswer
+        )
     }
 
     pub fn to_json(self) -> Value {
@@ -142,7 +148,8 @@ pub fn find(status: &Value, seals: &Value, config: &Config, now: UnixMillis) -> 
         // A new member lists no seals until it has the state.
         let listed = seals["Seals"].as_array().filter(|all| !all.is_empty());
         let is_seal_lost = !config.seals.is_empty() && listed.is_some_and(none_opens);
-        return of_running_node(region, !status["NotReady"].is_null(), is_seal_lost, now);
+        let fork = fork_of(region, data_dir);
+        return of_running_node(region, fork, !status["NotReady"].is_null(), is_seal_lost, now);
     }
     let waits = match status["Sealed"].as_bool() {
         Some(true) => Some(Situation::Sealed),
@@ -156,8 +163,22 @@ pub fn find(status: &Value, seals: &Value, config: &Config, now: UnixMillis) -> 
     if found.is_empty() { vec![Situation::NoAnswer] } else { found }
 }
 
+fn fork_of(region: &Value, data_dir: &Path) -> Option<Situation> {
+    if region["ForkWitness"].is_null() {
+        return None;
+    }
+    Some(match region["ForkCause"].as_str() {
+        Some("Archive") => Situation::BehindArchive,
+        Some("Successor") => Situation::Replaced,
+        // A node of 0.4.0 has the cause only on its disk.
+        None if of_disk(data_dir) == Some(Situation::BehindArchive) => Situation::BehindArchive,
+        _ => Situation::Forked,
+    })
+}
+
 fn of_running_node(
     region: &Value,
+    fork: Option<Situation>,
     is_not_ready: bool,
     is_seal_lost: bool,
     now: UnixMillis,
@@ -168,12 +189,8 @@ fn of_running_node(
     let has_leapt = region["LongestLeapSeconds"].as_u64() > Some(ClockLeap::LONG_MS / 1000);
     let has_other_incarnation = region["OtherIncarnations"].get(0).is_some();
     // The advice for a lost quorum would begin yet another incarnation.
-    let is_behind_archive =
-        region["ForkWitness"].as_str().is_some_and(|it| it.starts_with("the archive in "));
     let is_explained = has("ForkWitness") || has_other_incarnation;
     let found = [
-        (is_behind_archive, Situation::BehindArchive),
-        (has("ForkWitness") && !is_behind_archive, Situation::Forked),
         (has_other_incarnation, Situation::OtherIncarnation),
         (has("DivergedIndex") && !has("ForkWitness"), Situation::Diverged),
         (is_not_ready && !has("Leader") && !is_explained, Situation::NoQuorum),
@@ -181,8 +198,8 @@ fn of_running_node(
         (has_leapt && !is_ahead, Situation::ClockLeapt),
         (region["DiskFull"] == true, Situation::DiskFull),
     ];
-    let mut found =
-        Vec::from_iter(found.into_iter().filter_map(|(holds, one)| holds.then_some(one)));
+    let others = found.into_iter().filter_map(|(holds, one)| holds.then_some(one));
+    let mut found = Vec::from_iter(fork.into_iter().chain(others));
     found.extend((found.is_empty() && is_not_ready).then_some(Situation::NotReady));
     found.extend(is_seal_lost.then_some(Situation::SealLost));
     if found.is_empty() { vec![Situation::Serving] } else { found }
@@ -192,10 +209,11 @@ fn of_disk(data_dir: &Path) -> Option<Situation> {
     match inspect(data_dir) {
         Ok(Some((_, doubts))) => match doubts.verdict {
             Some(DiskVerdict::RolledBack(_)) => Some(Situation::RolledBack),
-            Some(DiskVerdict::Forked(ref fork)) if fork.is_archive => {
-                Some(Situation::BehindArchive)
-            }
-            Some(DiskVerdict::Forked(_)) => Some(Situation::Forked),
+            Some(DiskVerdict::Forked(fork)) => Some(match fork.cause() {
+                ForkCause::Members => Situation::Forked,
+                ForkCause::Archive => Situation::BehindArchive,
+                ForkCause::Successor => Situation::Replaced,
+            }),
             None if doubts.has_lost_data => Some(Situation::Damaged),
             None => doubts.diverged_at.map(|_| Situation::Diverged),
         },
