@@ -14,7 +14,7 @@ pub fn ensure_nothing_is_dropped(survey: &Survey, position: usize, is_chosen: bo
     let mut cautions = survey.cautions(position);
     cautions.retain(|caution| match caution {
         Caution::Unread(unread) => !unread.is_named && unread.claim.is_some(),
-        Caution::Rival(_) | Caution::MayServeElsewhere(_) => true,
+        Caution::Rival(_) | Caution::OlderRootKey(_) | Caution::MayServeElsewhere(_) => true,
         _ => false,
     });
     if shortfalls.is_empty() && cautions.is_empty() {

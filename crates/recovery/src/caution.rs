@@ -6,6 +6,7 @@ use keystead_raft::{DiskVerdict, RolledBack};
 use keystead_state::View;
 use keystead_types::Incarnation;
 
+use crate::descent::has_older_root_key;
 use crate::history::History;
 use crate::source::{Claim, NodeReport, Problem, Source, SourceKind, Unread};
 use crate::survey::Survey;
@@ -28,6 +29,8 @@ pub enum Caution {
     MayServeElsewhere(Incarnation),
     /// The history of this name serves.
     OtherServes(String),
+    /// The history of this name has replaced the root key, which therefore proves nothing.
+    OlderRootKey(String),
 }
 
 impl Survey {
@@ -56,6 +59,11 @@ impl Survey {
                 found.push(Caution::OtherServes(self.name_of(at)));
             } else if history.rivals(other) && !history.has_abandoned(other) {
                 found.push(Caution::Rival(self.name_of(at)));
+            }
+            if has_older_root_key(history.view(), other.view())
+                && !history.has_source(SourceKind::ThisNode)
+            {
+                found.push(Caution::OlderRootKey(self.name_of(at)));
             }
             if other.has_source(SourceKind::ThisNode) && history.succeeds(other) && !has_own_node {
                 found.push(Caution::MayServeElsewhere(history.view().incarnation()));
@@ -166,6 +174,9 @@ impl fmt::Display for Caution {
                  If it does, choose nothing here: leave this node stopped, or name the members that \
                  serve in cluster.seeds and repeat this command"
             ),
+            Self::OlderRootKey(other) => {
+                write!(f, "it is under a root key that history {other} has replaced")
+            }
             Self::OtherServes(other) => write!(f, "history {other} serves"),
         }
     }

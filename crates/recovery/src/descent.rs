@@ -1,10 +1,11 @@
 //! Decides whether one state continues another, so that it has every change of the other.
 
+use keystead_crypto::seal::newest_epoch;
 use keystead_state::proto::Tenure;
 use keystead_state::{Lineage, View};
 
 pub(crate) fn continues(later: &View, earlier: &View) -> bool {
-    if later.cluster_id() != earlier.cluster_id() {
+    if later.cluster_id() != earlier.cluster_id() || has_older_root_key(later, earlier) {
         return false;
     }
     let descends = match earlier.lineage().last_tenure() {
@@ -13,6 +14,11 @@ pub(crate) fn continues(later: &View, earlier: &View) -> bool {
     };
     // The lineage does not show a machine that was copied with its memory, or skipped damage.
     descends && !contradicts(later, earlier)
+}
+
+/// Whoever has a root key that was replaced can make up a state with any lineage under it.
+pub(crate) fn has_older_root_key(one: &View, other: &View) -> bool {
+    newest_epoch(one.wrapped_root_keys()) < newest_epoch(other.wrapped_root_keys())
 }
 
 /// Returns what identifies the history of a state. Before cluster version 12, only its digest does.
