@@ -243,7 +243,8 @@ fn print_left_out(restored: &View, end: &View) -> Result<()> {
     });
     let columns = ["KeyId", "Account", "LeftOut", "Materials"];
     print_section("Keys and key material that are left out", &columns, &Vec::from_iter(losses))?;
-    let revocations = restored.revocations_in(end).into_iter();
+    let revocations =
+        restored.revocations_in(end).into_iter().filter(|one| !one.ends_only_sessions());
     let revocations =
         revocations.map(|one| json!({ "Kind": one.kind, "Later": one.there, "Name": one.name }));
     print_section(

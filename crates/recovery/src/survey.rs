@@ -144,7 +144,11 @@ impl Survey {
             if history.has_abandoned(other) || history.continues(other) {
                 continue;
             }
-            let shortfall = Shortfall::between(history.view(), other.view(), at);
+            let mut shortfall = Shortfall::between(history.view(), other.view(), at);
+            if !history.serves() {
+                // A new incarnation ends all sessions anyway.
+                shortfall.revocations.retain(|one| !one.ends_only_sessions());
+            }
             if !shortfall.is_empty() {
                 found.push(shortfall);
             }
