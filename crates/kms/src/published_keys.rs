@@ -18,7 +18,7 @@ use keystead_state::{Alias, View};
 use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
-const ALIAS_PREFIX: &str = "alias/well-known/jwks/";
+const ALIAS_PREFIX: &str = AliasName::PUBLISHING_PREFIX;
 /// An alias chooses the `alg` of an RSA key if its name is this prefix, the `alg`, `/` and a name.
 const ALGORITHM_PREFIX: &str = "alias/well-known/jwks/alg/";
 const RSA_ALGORITHMS: [&str; 6] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"];
@@ -28,7 +28,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether an alias with this name publishes the key that it points to.
 pub fn is_jwks_alias(name: &AliasName) -> bool {
-    name.as_str().starts_with(ALIAS_PREFIX)
+    name.publishes_key()
 }
 
 /// Returns the aliases of an account that publish keys, sorted by name.

@@ -13,6 +13,7 @@
 
 mod apply;
 mod audit;
+mod comparison;
 mod differences;
 mod digest;
 mod erasures;
@@ -30,11 +31,11 @@ mod reason;
 mod records;
 mod redacted;
 mod request_results;
-mod revocations;
 mod rows;
 pub mod salvage;
 mod stored;
 mod strict_archive;
+mod subject;
 mod transition;
 mod usage;
 mod view;
@@ -50,6 +51,7 @@ pub use apply::{
     STRICT_ARCHIVE_VERSION, TRAILS_VERSION, UnknownCommand, apply, preview_key, required_version,
 };
 pub use audit::{Audit, RESTORE_ORIGIN};
+pub use comparison::Revocation;
 pub use differences::Difference;
 pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
@@ -67,7 +69,6 @@ pub use model::{
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use records::UnreadableState;
-pub use revocations::Revocation;
 pub use rows::{ROW_TAGS, RowChange};
 pub use strict_archive::{StrictArchive, UnarchivedMaterial};
 pub use usage::UsageCounts;

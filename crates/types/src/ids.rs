@@ -216,6 +216,7 @@ hex_id!(
 pub struct AliasName(Arc<str>);
 
 impl AliasName {
+    pub const PUBLISHING_PREFIX: &str = "alias/well-known/jwks/";
     pub const PREFIX: &'static str = "alias/";
     /// The prefix of the names that are reserved for AWS managed keys.
     pub const RESERVED_PREFIX: &'static str = "alias/aws/";
@@ -227,6 +228,11 @@ impl AliasName {
 
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with(Self::RESERVED_PREFIX)
+    }
+
+    /// Whether an alias with this name puts its key into the account's public JWK Set.
+    pub fn publishes_key(&self) -> bool {
+        self.0.starts_with(Self::PUBLISHING_PREFIX)
     }
 }
 

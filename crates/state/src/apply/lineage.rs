@@ -81,7 +81,12 @@ pub(super) fn choose_history(next: &mut Transition<'_>, op: &ChooseHistory) -> O
         ancestry.replaced.push(other);
         keep_last(&mut ancestry.replaced, MAX_REPLACED);
     }
-    record.abandoned.extend(&op.abandoned);
+    for other in &op.abandoned {
+        // A decision that is repeated must not push others out of the list.
+        if !next.view.lineage.has_abandoned(other) {
+            record.abandoned.push(*other);
+        }
+    }
     keep_last(&mut record.abandoned, MAX_ABANDONED);
     next.put_lineage(record);
     Ok(done())

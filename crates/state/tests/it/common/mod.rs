@@ -271,6 +271,10 @@ pub fn record_uses(uses: Vec<proto::KeyUseRecord>) -> Operation {
     Operation::RecordKeyUses(proto::RecordKeyUses { uses, ahead_ms: 0, identities: Vec::new() })
 }
 
+pub fn begin_incarnation(incarnation: u64) -> Operation {
+    Operation::BeginIncarnation(proto::BeginIncarnation { incarnation, ..Default::default() })
+}
+
 pub fn tick() -> Operation {
     Operation::Tick(proto::Tick {})
 }
@@ -307,6 +311,10 @@ impl TestNode {
             assert_eq!(replica.run(create_account(account, access_key)), done());
         }
         replica
+    }
+
+    pub fn with_state(view: &View) -> Self {
+        Self { view: view.clone(), changes: Vec::new() }
     }
 
     /// Applies a command at the next index.

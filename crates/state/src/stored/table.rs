@@ -1,10 +1,11 @@
-//! Converts a View to and from rows. [`KINDS`] defines how each kind of record is written and read.
+//! Defines how each kind of record is written and read.
 
 use std::sync::Arc;
 
 use keystead_types::UnixMillis;
 use prost::Message;
 
+use super::kind::{LazyRow, RecordKind, decode, to_rows};
 use crate::erasures::{ErasureReport, MaterialDeletion};
 use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
@@ -12,33 +13,16 @@ use crate::model::{IdentityUse, KeyUse, Policy};
 use crate::records;
 use crate::request_results::ResultChunk;
 use crate::strict_archive::UnarchivedMaterial;
-use crate::transition::Transition;
+use crate::subject::Subject;
 use crate::usage::UsageCounts;
-use crate::view::View;
 use crate::{proto, rows};
 
-/// A row key, and a function that encodes the row's record on demand.
-type LazyRow<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
-
-/// Loads a row (key and record) into a View. Returns `None` if the row is malformed.
-pub(crate) type Load = fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>;
-
-pub(crate) struct RecordKind {
-    /// The first byte of the row keys.
-    tag: u8,
-    /// The name for error messages.
-    pub(crate) name: &'static str,
-    /// Returns all rows of this kind, in any order.
-    rows: for<'v> fn(&'v View) -> Vec<LazyRow<'v>>,
-    /// `None` for the kinds that `loader` reads in bulk.
-    pub(crate) load: Option<Load>,
-}
-
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-const KINDS: [RecordKind; 35] = [
+pub(super) const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
+        subject: Subject::Cluster,
         rows: |view| {
             let clock = view.clock;
             to_rows(
@@ -57,6 +41,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::DOMAIN_KEY,
         name: "domain key",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.domain_keys(), |d| rows::domain_key(d.epoch), records::encode_domain_key)
         },
@@ -68,6 +53,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ACCOUNT,
         name: "account",
+        subject: Subject::Accounts,
         rows: |view| to_rows(view.accounts(), |a| rows::account(a.id), records::encode_account),
         load: Some(|into, _, value| {
             into.put_account(records::read_account(&decode(value)?)?);
@@ -77,6 +63,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ACCESS_KEY,
         name: "credential",
+        subject: Subject::AccessKeys,
         rows: |view| {
             let all = view.access_keys.values().map(Arc::as_ref);
             to_rows(all, |c| rows::access_key(&c.id), records::encode_access_key)
@@ -89,6 +76,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::POLICY_TEXT,
         name: "policy",
+        subject: Subject::PartOfOthers,
         rows: |view| {
             let all = view.policies.values().map(|shared| shared.policy.as_ref());
             to_rows(all, |p| rows::policy_text(&p.id), records::encode_policy)
@@ -104,6 +92,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::KEY,
         name: "key",
+        subject: Subject::Keys,
         rows: |view| {
             let all = view.keys.values().map(|entry| &*entry.key);
             to_rows(all, |k| rows::key(&k.id), records::encode_key)
@@ -113,6 +102,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ALIAS,
         name: "alias",
+        subject: Subject::Aliases,
         rows: |view| {
             let all = view.aliases.values();
             to_rows(all, |a| rows::alias(a.account, &a.name), records::encode_alias)
@@ -122,6 +112,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::CA,
         name: "authority",
+        subject: Subject::Authority,
         rows: |view| to_rows(view.ca(), |_| rows::ca(), records::encode_ca),
         load: Some(|into, _, value| {
             into.put_ca(records::read_ca(decode(value)?));
@@ -131,6 +122,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::REQUEST_CHUNK,
         name: "request chunk",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let row = |(number, chunk): (&u64, &'_ Arc<ResultChunk>)| -> LazyRow<'_> {
                 let chunk = chunk.clone();
@@ -147,6 +139,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::GROUP,
         name: "group",
+        subject: Subject::Groups,
         rows: |view| {
             to_rows(
                 view.iam.groups.all().map(Arc::as_ref),
@@ -163,6 +156,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::MANAGED_POLICY,
         name: "managed policy",
+        subject: Subject::ManagedPolicies,
         rows: |view| {
             let all = view.iam.policies.all().map(Arc::as_ref);
             to_rows(all, |p| rows::managed_policy(p.id), records::encode_managed_policy)
@@ -177,6 +171,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::USER,
         name: "user",
+        subject: Subject::Users,
         rows: |view| {
             to_rows(
                 view.iam.users.all().map(Arc::as_ref),
@@ -193,6 +188,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::GRANT,
         name: "grant",
+        subject: Subject::Grants,
         rows: |view| {
             let all = view.grants.all().map(Arc::as_ref);
             to_rows(all, |g| rows::grant(&g.key, &g.id), records::encode_grant)
@@ -202,6 +198,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::KEY_USE,
         name: "key use",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(
                 view.last_key_uses.values(),
@@ -219,6 +216,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::DELETED_MATERIAL,
         name: "lost material",
+        subject: Subject::PartOfOthers,
         rows: |view| {
             let row = |lost: &MaterialDeletion| rows::deleted_material(&lost.key);
             to_rows(view.erasures.deletions(), row, |lost| lost.to_record().encode_to_vec())
@@ -231,6 +229,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ERASURE_REPORT,
         name: "erased",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let row = |erased: ErasureReport| -> LazyRow<'_> {
                 let encode = move || erased.to_record().encode_to_vec();
@@ -246,6 +245,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ROLE,
         name: "role",
+        subject: Subject::Roles,
         rows: |view| {
             to_rows(
                 view.iam.roles.all().map(Arc::as_ref),
@@ -262,6 +262,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::OIDC_PROVIDER,
         name: "OIDC provider",
+        subject: Subject::OidcProviders,
         rows: |view| {
             let all = view.iam.oidc_providers.all().map(Arc::as_ref);
             to_rows(all, |p| rows::oidc_provider(p.id), records::encode_oidc_provider)
@@ -274,6 +275,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::REGION_IDENTITY,
         name: "region identity",
+        subject: Subject::RegionIdentity,
         rows: |view| {
             to_rows(view.region_identity(), |_| rows::region_identity(), records::encode_identity)
         },
@@ -285,6 +287,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::REGION_PEER,
         name: "region peer",
+        subject: Subject::RegionPeers,
         rows: |view| {
             let all = view.region_peers().map(Arc::as_ref);
             to_rows(all, |p| rows::region_peer(&p.region), records::encode_peer)
@@ -297,6 +300,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::REGION_STREAM,
         name: "region stream",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.regions.streams.iter();
             all.map(|(region, stream)| -> LazyRow<'_> {
@@ -313,6 +317,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::OUTGOING_MESSAGE,
         name: "outgoing message",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.regions.outbox.iter();
             all.map(|((region, number), message)| -> LazyRow<'_> {
@@ -331,6 +336,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::FORWARDED_CALL,
         name: "forwarding",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let row = |forwarding: ForwardedCall| -> LazyRow<'_> {
                 let encode = move || forwarding.to_record().encode_to_vec();
@@ -346,6 +352,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::IDENTITY_USE,
         name: "identity use",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.last_identity_uses.values();
             to_rows(all, |u| rows::identity_use(&u.id), |u| u.to_record().encode_to_vec())
@@ -358,6 +365,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::KEY_STORE,
         name: "key store",
+        subject: Subject::KeyStores,
         rows: |view| {
             to_rows(
                 view.key_stores.all(),
@@ -373,6 +381,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::AUDIT,
         name: "audit",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.audit.record.as_deref(), |_| rows::audit(), Message::encode_to_vec)
         },
@@ -381,6 +390,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::CHANGE_RECORD,
         name: "audit record",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.audit.changes_after(0);
             to_rows(all, |change| rows::change_record(change.number), Message::encode_to_vec)
@@ -390,6 +400,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::ANCHOR,
         name: "anchor",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.audit.anchors(), |one| rows::anchor(&one.origin), Message::encode_to_vec)
         },
@@ -398,6 +409,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::STRICT_ARCHIVE,
         name: "strict archive",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let record = view.strict_archive.record.as_deref();
             to_rows(record, |_| rows::strict_archive(), Message::encode_to_vec)
@@ -407,6 +419,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::UNARCHIVED_MATERIAL,
         name: "unarchived material",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(
                 view.strict_archive.unarchived(),
@@ -422,6 +435,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::TRAIL,
         name: "trail",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.audit.trails(), |one| rows::trail(&one.origin), Message::encode_to_vec)
         },
@@ -430,6 +444,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::DELIVERY,
         name: "delivery",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.audit.deliveries.values().map(Arc::as_ref);
             to_rows(all, |one| rows::delivery(&one.origin), Message::encode_to_vec)
@@ -439,6 +454,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::USAGE,
         name: "usage",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             let all = view.audit.usage.rows.iter();
             all.map(|(row, record)| -> LazyRow<'_> {
@@ -457,6 +473,7 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::LINEAGE,
         name: "lineage",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.lineage.record.as_deref(), |_| vec![rows::LINEAGE], Message::encode_to_vec)
         },
@@ -465,52 +482,10 @@ const KINDS: [RecordKind; 35] = [
     RecordKind {
         tag: rows::LAST_TENURE,
         name: "last tenure",
+        subject: Subject::Bookkeeping,
         rows: |view| {
             to_rows(view.lineage.last_tenure(), |_| vec![rows::LAST_TENURE], Message::encode_to_vec)
         },
         load: Some(|into, _, value| decode(value).map(|tenure| into.put_last_tenure(tenure))),
     },
 ];
-
-const _: () = {
-    let mut place = 1;
-    while place < KINDS.len() {
-        assert!(
-            KINDS[place - 1].tag < KINDS[place].tag,
-            "the kinds are not in order of their tags"
-        );
-        place += 1;
-    }
-};
-
-fn to_rows<'v, T: 'v>(
-    all: impl IntoIterator<Item = &'v T>,
-    row: impl Fn(&T) -> Vec<u8>,
-    record: impl Fn(&T) -> Vec<u8> + Copy + 'v,
-) -> Vec<LazyRow<'v>> {
-    let one = |one: &'v T| -> LazyRow<'v> { (row(one), Box::new(move || record(one))) };
-    all.into_iter().map(one).collect()
-}
-
-pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
-    M::decode(value).ok()
-}
-
-pub(crate) fn kind_of(row: &[u8]) -> Option<&'static RecordKind> {
-    KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
-}
-
-pub(crate) fn kind_name(row: &[u8]) -> &'static str {
-    kind_of(row).map_or("unknown", |kind| kind.name)
-}
-
-impl View {
-    /// Returns every row key with its encoded record, ordered by row key.
-    pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-        KINDS.iter().flat_map(|kind| {
-            let mut rows = (kind.rows)(self);
-            rows.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-            rows.into_iter().map(|(key, record)| (key, record()))
-        })
-    }
-}

@@ -1,0 +1,24 @@
+//! What a kind of record means to an operator who compares two histories.
+
+#[derive(Clone, Copy)]
+pub(crate) enum Subject {
+    Cluster,
+    Authority,
+    RegionIdentity,
+    RegionPeers,
+    Keys,
+    Aliases,
+    Grants,
+    KeyStores,
+    Accounts,
+    AccessKeys,
+    Users,
+    Groups,
+    Roles,
+    ManagedPolicies,
+    OidcProviders,
+    /// It is compared with the records that it belongs to, as the text of a policy is.
+    PartOfOthers,
+    /// The cluster writes it by itself, and it gives nobody access.
+    Bookkeeping,
+}
