@@ -1,6 +1,7 @@
 """With the strict setting, new key material serves no request until a place has it."""
 
 import contextlib
+import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -96,9 +97,16 @@ def test_material_waits_on_a_member_without_the_setting_and_across_its_restart(t
         assert material_in_use(kms, key) != first
 
         with away(cluster.place):
+            answers = []
+            kms.meta.events.register(
+                "response-received.kms.CreateKey",
+                lambda response_dict, **_: answers.append(json.loads(response_dict["body"])),
+            )
             with retryable("The change was made"):
                 kms.create_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")
             [new] = {one["KeyId"] for one in kms.list_keys()["Keys"]} - {key}
+            assert [answer["keysteadOutcome"] for answer in answers] == ["DONE", "DONE"]
+            assert new in answers[0]["message"]
             with retryable("not in the archive yet"):
                 kms.get_public_key(KeyId=new)
             for node in cluster.others(plain):

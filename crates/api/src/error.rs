@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use bytes::Bytes;
+use keystead_types::ChangeOutcome;
 use serde::Serialize;
 
 /// An error as a client sees it.
@@ -12,22 +13,33 @@ pub struct Error {
     code: ErrorCode,
     message: Option<Cow<'static, str>>,
     fallback_message: Option<&'static str>,
+    outcome: Option<ChangeOutcome>,
 }
 
 impl Error {
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { code, message: Some(message.into()), fallback_message: None }
+        Self { code, message: Some(message.into()), fallback_message: None, outcome: None }
     }
 
     /// Creates an error without a message, for cases in which AWS sends none.
     pub fn without_message(code: ErrorCode) -> Self {
-        Self { code, message: None, fallback_message: None }
+        Self { code, message: None, fallback_message: None, outcome: None }
     }
 
     /// Sets the text that gRPC sends if the error has no message. AWS JSON never sends this text.
     #[must_use]
     pub fn with_fallback_message(self, cause: &'static str) -> Self {
         Self { fallback_message: Some(cause), ..self }
+    }
+
+    /// States what became of the change, for an error whose code leaves that open.
+    #[must_use]
+    pub fn with_outcome(self, outcome: ChangeOutcome) -> Self {
+        Self { outcome: Some(outcome), ..self }
+    }
+
+    pub fn outcome(&self) -> Option<ChangeOutcome> {
+        self.outcome
     }
 
     pub fn code(&self) -> ErrorCode {
@@ -65,9 +77,12 @@ impl Error {
             code: &'static str,
             #[serde(skip_serializing_if = "Option::is_none")]
             message: Option<&'a str>,
+            #[serde(rename = "keysteadOutcome", skip_serializing_if = "Option::is_none")]
+            outcome: Option<&'static str>,
         }
-        serde_json::to_vec(&Body { code: self.code.as_str(), message: self.message() })
-            .expect("invariant: two strings can be written to memory")
+        let outcome = self.outcome.map(ChangeOutcome::as_str);
+        serde_json::to_vec(&Body { code: self.code.as_str(), message: self.message(), outcome })
+            .expect("invariant: strings can be written to memory")
             .into()
     }
 }
@@ -254,6 +269,16 @@ mod tests {
         let bare = Error::without_message(ErrorCode::InvalidCiphertextException);
         assert_eq!(bare.to_aws_json(), r#"{"__type":"InvalidCiphertextException"}"#);
         assert_eq!(bare.to_string(), "InvalidCiphertextException");
+    }
+
+    #[test]
+    fn a_client_reads_the_outcome_that_an_error_states() {
+        for outcome in [ChangeOutcome::Done, ChangeOutcome::NotDone, ChangeOutcome::Unknown] {
+            let error = Error::new(ErrorCode::KMSInternalException, "").with_outcome(outcome);
+            let body: serde_json::Value = serde_json::from_slice(&error.to_aws_json()).unwrap();
+            let stated = body[ChangeOutcome::JSON_MEMBER].as_str();
+            assert_eq!(ChangeOutcome::of_response(error.http_status(), stated), outcome);
+        }
     }
 
     #[test]

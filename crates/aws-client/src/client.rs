@@ -2,25 +2,30 @@
 
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body_util::Full;
 use keystead_net::client::PooledClient;
 use keystead_sigv4 as sigv4;
-use keystead_types::UnixMillis;
+use keystead_types::{ChangeOutcome, UnixMillis};
 use serde_json::Value;
 
 use crate::credentials::Credentials;
 use crate::signing_region::SigningRegion;
 use crate::sts;
 use crate::transport::{
-    MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, may_be_done, send,
+    MAX_RESPONSE_BYTES, NoAnswer, ServiceError, encode_form, json_string_field, outcome_of, send,
 };
 
+/// An operation that ended with an error, and yet is not safe to repeat.
 #[derive(Debug, thiserror::Error)]
-#[error("the outcome of {0} is unknown; check before you repeat it")]
-pub struct OutcomeUnknown(&'static str);
+pub enum UnfinishedChange {
+    #[error("the outcome of {0} is unknown; check before you repeat it")]
+    Unknown(&'static str),
+    #[error("{0} has taken effect; do not repeat it")]
+    Done(&'static str),
+}
 
 /// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
 #[derive(Clone)]
@@ -70,11 +75,12 @@ impl Client {
         self.call_service("kms", &format!("TrentService.{operation}"), input).await
     }
 
-    /// Like [`Self::call`], for a change. Its error is [`OutcomeUnknown`] if it may have been made.
+    /// Like [`Self::call`], for a change. Its error is [`UnfinishedChange`] if it may have been made.
     pub async fn change(&self, operation: &'static str, input: &Value) -> Result<Value> {
-        self.call(operation, input).await.map_err(|error| match may_be_done(&error) {
-            true => error.context(OutcomeUnknown(operation)),
-            false => error,
+        self.call(operation, input).await.map_err(|error| match outcome_of(&error) {
+            ChangeOutcome::Done => error.context(UnfinishedChange::Done(operation)),
+            ChangeOutcome::Unknown => error.context(UnfinishedChange::Unknown(operation)),
+            ChangeOutcome::NotDone => error,
         })
     }
 
@@ -132,15 +138,21 @@ impl Client {
             return if body.is_empty() {
                 Ok(Value::Null)
             } else {
-                serde_json::from_slice(&body).context("read the answer")
+                serde_json::from_slice(&body).with_context(|| NoAnswer("read the answer".into()))
             };
         }
         let Ok(error) = serde_json::from_slice::<Value>(&body) else {
-            bail!(
+            let text = format!(
                 "{} answered with status {status} and not with AWS JSON; check that the endpoint \
                 is a KMS, and write https:// if it has TLS",
                 self.endpoint
             );
+            // A proxy may have passed the request on before it gave up.
+            return Err(if matches!(status, 500 | 502..=504) {
+                NoAnswer(text).into()
+            } else {
+                anyhow!(text)
+            });
         };
         // Some services put a namespace before the code, and some write `Message`.
         let code =
@@ -151,7 +163,9 @@ impl Client {
             let sources = "--region, AWS_REGION and the profile in ~/.aws/config choose it";
             message = format!("The Region is {}; {sources}. {message}", self.region());
         }
-        Err(ServiceError { code, message }.into())
+        let outcome =
+            ChangeOutcome::of_response(status, error[ChangeOutcome::JSON_MEMBER].as_str());
+        Err(ServiceError { code, message, outcome }.into())
     }
 
     pub fn endpoint(&self) -> &Uri {

@@ -82,7 +82,7 @@ async fn call_unsigned(endpoint: &Uri, target: &str) -> Result<Value> {
         return Err(anyhow!(summary));
     }
     let message = json_string_field(&answer, "message").into();
-    Err(anyhow!(ServiceError { code: code.into(), message }).context(summary))
+    Err(anyhow!(ServiceError::refusal(code.into(), message)).context(summary))
 }
 
 fn code_of(answer: &Value) -> &str {

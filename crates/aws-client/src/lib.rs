@@ -15,7 +15,7 @@ pub mod sts;
 pub mod transport;
 mod warning;
 
-pub use client::{Client, OutcomeUnknown, now, signed_post};
+pub use client::{Client, UnfinishedChange, now, signed_post};
 pub use credentials::Credentials;
 pub use transport::{ServiceError, error_code, json_string_field, may_be_done};
 pub use warning::show_warnings_with;

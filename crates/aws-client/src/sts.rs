@@ -8,6 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use http::{Request, Response, Uri};
 use http_body_util::Full;
+use keystead_types::ChangeOutcome;
 use serde_json::{Value, json};
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
@@ -99,7 +100,7 @@ pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<R
         );
     };
     let message = element_text(&answer, "Message").unwrap_or_default();
-    Err(ServiceError { code, message }.into())
+    Err(ServiceError { code, message, outcome: ChangeOutcome::of_response(status, None) }.into())
 }
 
 /// Converts the credentials in an STS response to the format of `credential_process`.

@@ -10,6 +10,7 @@ use http::{Request, Response, Uri, header};
 use http_body_util::Full;
 use keystead_net::client::{self, RequestError};
 use keystead_net::{pem, trusted_cas};
+use keystead_types::ChangeOutcome;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -33,6 +34,14 @@ pub struct ServiceError {
     /// The AWS error code.
     pub code: String,
     pub message: String,
+    pub outcome: ChangeOutcome,
+}
+
+impl ServiceError {
+    /// Returns the error of a request that has changed nothing.
+    pub fn refusal(code: String, message: String) -> Self {
+        Self { code, message, outcome: ChangeOutcome::NotDone }
+    }
 }
 
 /// Returns the AWS error code, if the error is a response from the service.
@@ -43,7 +52,7 @@ pub fn error_code(error: &anyhow::Error) -> Option<&str> {
 /// The failure of a request that the server may have got.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct NoAnswer(String);
+pub(crate) struct NoAnswer(pub(crate) String);
 
 /// Nothing answers at the endpoint.
 #[derive(Debug, thiserror::Error)]
@@ -52,8 +61,15 @@ pub(crate) struct NoConnection(pub(crate) String);
 
 /// Whether a change may have been made in spite of this error.
 pub fn may_be_done(error: &anyhow::Error) -> bool {
-    let says_so = |error: &ServiceError| error.message.contains("may have been made");
-    error.is::<NoAnswer>() || error.downcast_ref().is_some_and(says_so)
+    outcome_of(error) != ChangeOutcome::NotDone
+}
+
+pub(crate) fn outcome_of(error: &anyhow::Error) -> ChangeOutcome {
+    match error.downcast_ref::<ServiceError>() {
+        Some(answer) => answer.outcome,
+        None if error.is::<NoAnswer>() => ChangeOutcome::Unknown,
+        None => ChangeOutcome::NotDone,
+    }
 }
 
 /// Sends a request to the host of `endpoint`, without retries. The default scheme is plain HTTP.

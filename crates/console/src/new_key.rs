@@ -78,7 +78,7 @@ impl NewKey {
         let request =
             RehearseKey { create: Some(input.clone()), changes, ..RehearseKey::default() };
         match backend.review(&request).await.unwrap_or_default().refusal {
-            Some(Refusal { code, message, .. }) => Err(ServiceError { code, message }),
+            Some(Refusal { code, message, .. }) => Err(ServiceError::refusal(code, message)),
             None => Ok(()),
         }
     }

@@ -7,6 +7,7 @@ use keystead_access::pipeline::Failure;
 use keystead_api::messages;
 use keystead_state::Key;
 use keystead_state::proto::{self, outcome};
+use keystead_types::ChangeOutcome;
 
 use crate::call::Call;
 use crate::propose;
@@ -23,7 +24,9 @@ pub async fn create(call: &Call<'_>, pending: &PendingManagedKey) -> Result<Arc<
         return Err(messages::internal().into());
     };
     let id = created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;
-    propose::wait_for_archive(call).await?;
+    // The key exists, but the call that needs it has not run.
+    let archived = propose::wait_for_archive(call).await;
+    archived.map_err(|error| error.with_outcome(ChangeOutcome::NotDone))?;
     let view = call.region.view();
     Ok(view.key(&id).ok_or_else(messages::internal)?.clone())
 }

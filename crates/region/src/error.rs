@@ -4,11 +4,7 @@ use keystead_crypto::CryptoError;
 use keystead_crypto::seal::SealError;
 use keystead_raft::{InitialiseError, NodeMetadataError, OpenError, StartError};
 use keystead_state::proto::Reason;
-use keystead_types::{AccountId, Region};
-
-/// The message of a command that may still take effect. Other errors of a proposal changed nothing.
-pub(crate) const OUTCOME_UNKNOWN: &str =
-    "The change was not acknowledged in time. It may have been made: check before you repeat it.";
+use keystead_types::{AccountId, ChangeOutcome, Region};
 
 /// An error while starting a Region, or while running a command of the operator or the node.
 #[derive(Debug, thiserror::Error)]
@@ -54,8 +50,9 @@ pub enum RegionError {
 }
 
 impl RegionError {
-    /// Whether the outcome is unknown: the change may have been made, or may still be made.
+    /// Whether the change may have been made, or may still be made.
     pub fn may_take_effect(&self) -> bool {
-        matches!(self, Self::Unacknowledged(error) if error.message() == Some(OUTCOME_UNKNOWN))
+        let Self::Unacknowledged(error) = self else { return false };
+        matches!(error.outcome(), Some(ChangeOutcome::Unknown | ChangeOutcome::Done))
     }
 }

@@ -12,10 +12,10 @@ use keystead_state::{
     AUDIT_VERSION, Command, Outcome, View, apply, key_events, may_cause_key_events,
     required_version,
 };
-use keystead_types::AccountId;
+use keystead_types::{AccountId, ChangeOutcome};
 
 use crate::change_record::ChangeRecord;
-use crate::error::{OUTCOME_UNKNOWN, RegionError};
+use crate::error::RegionError;
 use crate::region::{AppliedCommand, RegionServer, unavailable_error};
 use crate::{clock, command_details};
 
@@ -136,16 +136,12 @@ impl RegionServer {
             Err(ProposeError::Forked) => Err(unavailable_error(&Unavailable::Forked)),
             Err(ProposeError::DiskFull) => {
                 let text = "This node is short of disk space and takes no changes.";
-                Err(Error::new(ErrorCode::KMSInternalException, text))
+                Err(Error::new(ErrorCode::KMSInternalException, text)
+                    .with_outcome(ChangeOutcome::NotDone))
             }
             Err(error) => {
                 tracing::warn!(%error, region = %self.name(), "a command was not acknowledged");
-                let text = if error.may_take_effect() {
-                    OUTCOME_UNKNOWN.to_owned()
-                } else {
-                    format!("Nothing was changed: {error}.")
-                };
-                Err(Error::new(ErrorCode::KMSInternalException, text))
+                Err(unacknowledged_error(&error))
             }
         }
     }
@@ -184,6 +180,18 @@ impl RegionServer {
             _ => Ok(()),
         }
     }
+}
+
+fn unacknowledged_error(error: &ProposeError) -> Error {
+    let code = ErrorCode::KMSInternalException;
+    if !error.may_take_effect() {
+        let text = format!("Nothing was changed: {error}.");
+        return Error::new(code, text).with_outcome(ChangeOutcome::NotDone);
+    }
+    // Commands before 0.5.0 look for the words "may have been made".
+    let text = "The change was not acknowledged in time. It may have been made: check before you \
+                repeat it.";
+    Error::new(code, text).with_outcome(ChangeOutcome::Unknown)
 }
 
 /// Returns whether all members of a cluster of this version understand the command. `RaiseVersion`

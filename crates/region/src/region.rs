@@ -14,7 +14,7 @@ use keystead_net::workloads::WorkloadMapping;
 use keystead_oidc::Issuers;
 use keystead_raft::{Node, Unavailable};
 use keystead_state::{AccessKey, IdentityUse, Key, KeyUse, Outcome, View};
-use keystead_types::{AccountId, KeyArn, KeyId, Region};
+use keystead_types::{AccountId, ChangeOutcome, KeyArn, KeyId, Region};
 use zeroize::Zeroizing;
 
 use crate::faults::Faults;
@@ -210,7 +210,7 @@ pub(crate) fn unavailable_error(error: &Unavailable) -> Error {
         Unavailable::Diverged | Unavailable::Forked => {
             Error::new(ErrorCode::ServiceUnavailableException, text)
         }
-        _ => Error::new(ErrorCode::KMSInternalException, text),
+        _ => Error::new(ErrorCode::KMSInternalException, text).with_outcome(ChangeOutcome::NotDone),
     }
 }
 

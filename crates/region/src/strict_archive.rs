@@ -11,6 +11,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_state::proto::SetStrictArchive;
 use keystead_state::proto::command::Operation;
 use keystead_state::{Key, Material, STRICT_ARCHIVE_VERSION, View};
+use keystead_types::ChangeOutcome;
 use tokio::time::timeout;
 
 use crate::clock;
@@ -69,7 +70,9 @@ impl RegionServer {
     /// keys behind, and uses up no rotations.
     pub fn admit_new_material(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            self.announce_strict_setting().await?;
+            // Whatever becomes of the announcement, the caller's change is not proposed yet.
+            let announced = self.announce_strict_setting().await;
+            announced.map_err(|error| error.with_outcome(ChangeOutcome::NotDone))?;
             let view = self.view();
             if !view.strict_archive().is_on() {
                 return Ok(());
@@ -81,8 +84,9 @@ impl RegionServer {
                         < ARCHIVE_TIMEOUT
                 }),
             };
-            let text =
-                "No place of the archive takes new key material. This attempt changed nothing.";
+            let text = "No place of the archive takes new key material. This attempt changed \
+                        nothing. An operator finds the cause with `keystead backup schedule`, and in \
+                        the logs of the nodes.";
             is_available.then_some(()).ok_or_else(|| retryable(text.to_owned()))
         })
     }
@@ -112,14 +116,25 @@ impl RegionServer {
                 view = self.node().view_after(view.applied_index()).await;
             }
         };
-        let text = "The change was made, but no place of the archive has taken its key material \
-                    yet. That material serves no request until one has.";
         Box::pin(async move {
-            timeout(ARCHIVE_TIMEOUT, waiting).await.map_err(|_| retryable(text.to_owned()))
+            timeout(ARCHIVE_TIMEOUT, waiting).await.map_err(|_| self.still_waiting_error(index))
         })
+    }
+
+    /// The error names the key, because the caller of CreateKey has no other way to learn its id.
+    fn still_waiting_error(&self, index: u64) -> Error {
+        let view = self.view();
+        let waiting = view.strict_archive().unarchived().find(|one| one.index == index);
+        let key = waiting.map(|one| format!(" The key is {}.", one.key)).unwrap_or_default();
+        let text = format!(
+            "The change was made, but no place of the archive has taken its key material yet. That \
+             material serves no request until one has.{key} An operator finds the cause with \
+             `keystead backup schedule`."
+        );
+        retryable(text).with_outcome(ChangeOutcome::Done)
     }
 }
 
 fn retryable(text: String) -> Error {
-    Error::new(ErrorCode::DependencyTimeoutException, text)
+    Error::new(ErrorCode::DependencyTimeoutException, text).with_outcome(ChangeOutcome::NotDone)
 }

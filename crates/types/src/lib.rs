@@ -6,6 +6,7 @@
 mod arn;
 mod aws_enums;
 pub mod build_info;
+mod change_outcome;
 mod iam;
 mod ids;
 mod network;
@@ -21,6 +22,7 @@ pub use aws_enums::{
     KeyAgreementAlgorithm, KeyManager, KeySpec, KeyState, KeyUsage, MacAlgorithm, MessageType,
     Origin, SigningAlgorithm,
 };
+pub use change_outcome::ChangeOutcome;
 pub use iam::{
     GroupId, GroupName, IamArn, IamPath, IamResource, OidcProviderId, PolicyId, PolicyName, RoleId,
     RoleName, UserId, UserName,

@@ -69,7 +69,11 @@ pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments)
             Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
         key.rehearse(&backend, &input).await.context("nothing was created")?;
     }
-    let metadata = &client.change("CreateKey", &input).await?["KeyMetadata"];
+    let created = client.change("CreateKey", &input).await.map_err(|error| match &alias {
+        Some(alias) if may_be_done(&error) => error.context(format!("{alias} was not created")),
+        _ => error,
+    })?;
+    let metadata = &created["KeyMetadata"];
     if let Some(alias) = alias {
         let id = json_string_field(metadata, "KeyId");
         let named =

@@ -28,7 +28,7 @@ pub(super) async fn encrypt(
             "KMS encrypts at most 4,096 bytes; for a file of any size, use `keystead encrypt --key {key} FILE`"
         );
         // Scripts get the exit status that they would get if KMS had refused.
-        return Err(ServiceError { code: "ValidationException".into(), message }.into());
+        return Err(ServiceError::refusal("ValidationException".into(), message).into());
     }
     let (plaintext, context) = (STANDARD.encode(plaintext), BTreeMap::from_iter(context));
     let input = json!({ "KeyId": key, "Plaintext": plaintext, "EncryptionContext": context });

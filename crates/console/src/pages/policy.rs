@@ -1,7 +1,7 @@
 //! The editor of a key policy. It saves only the text that it has previewed.
 
 use askama::Template;
-use keystead_aws_client::error_code;
+use keystead_aws_client::{error_code, may_be_done};
 use keystead_crypto::digest::sha256;
 use keystead_review_api::{KeyDetails, KeyPolicy, action};
 use keystead_types::lower_hex;
@@ -140,7 +140,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Outcome {
         }
         // The editor keeps the user's text, whatever went wrong.
         Err(error) => {
-            let doubt = if error_code(&error).is_some() {
+            let doubt = if error_code(&error).is_some() && !may_be_done(&error) {
                 ""
             } else {
                 ". It may have been saved all the same."

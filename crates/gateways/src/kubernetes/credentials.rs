@@ -74,9 +74,7 @@ async fn call_grpc<I: Message, O: Message>(
     match client.unary(tonic::Request::new(input), path, ProstCodec::default()).await {
         Ok(response) => Ok(response.into_inner()),
         Err(status) => Err(match status.get_details_error_info() {
-            Some(info) => {
-                ServiceError { code: info.reason, message: status.message().into() }.into()
-            }
+            Some(info) => ServiceError::refusal(info.reason, status.message().into()).into(),
             None => broken(&status),
         }),
     }

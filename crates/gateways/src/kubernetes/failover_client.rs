@@ -80,7 +80,7 @@ impl FailoverClient {
 
 /// Returns the gRPC status if the error is permanent, so that trying another node is pointless.
 fn permanent_error_status(error: &anyhow::Error) -> Option<Status> {
-    let ServiceError { code, message } = error.downcast_ref()?;
+    let ServiceError { code, message, .. } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;
     let message = if message.is_empty() { code.description() } else { message };
     Some(Status::new(code.grpc_code().into(), format!("{code}: {message}")))
