@@ -71,6 +71,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         let row = |one: &proto::MissingStep| json!({ "Step": one.step, "Cause": one.cause });
         Vec::from_iter(production.missing.iter().map(row))
     });
+    let seal_advice = response.production.as_ref().map_or(&[][..], |found| &found.seal_advice);
     let outcome = match fips.as_ref().is_some_and(FipsFindings::is_incomplete) && arguments.fips {
         true => Err(anyhow!("the list of callers may be incomplete")),
         false => Ok(()),
@@ -86,6 +87,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "PublishedKeys": published,
             "UnsafeSettings": settings,
             "MissingForProduction": missing,
+            "SealAdvice": seal_advice,
             "AuditTrail": trail.as_json(),
             "EvaluatedAtIndex": response.index,
         });
@@ -119,6 +121,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     if let Some(missing) = &missing {
         output::print_escaped("")?;
         print_section("Missing for production", &["Step", "Cause"], missing)?;
+    }
+    for advice in seal_advice {
+        output::print_escaped("")?;
+        output::print_escaped(advice)?;
     }
     trail.print()?;
     fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)

@@ -64,8 +64,8 @@ pub enum SealChangeError {
     UnreadableDomainKey,
     /// No reachable member has opened the seal `id`, so none can wrap the next root key with it.
     #[error(
-        "no node that runs has opened {id} by itself{}: start one that does, or remove it first; \
-         nothing was changed",
+        "no node that runs has opened {id} by itself{}: start one that does, or remove it first \
+         with `keystead seal remove {id}`; nothing was changed",
         .open_errors.iter().map(|error| format!(" ({error})")).collect::<String>()
     )]
     SealNotOpenOnAnyNode {

@@ -6,6 +6,7 @@
 //!              └─► wait for a passphrase or shares ───┘             └─► a new process waits too
 //! ```
 
+mod advice;
 mod automatic;
 mod change;
 mod error;
@@ -17,6 +18,7 @@ mod prepared;
 mod root_rotation;
 mod secrets;
 
+pub use advice::{ClearSealFile, PACKAGED_SEAL_FILE, advice_on_unused_seals};
 pub use automatic::AutomaticSeals;
 pub use change::{NewSeal, SealStatus, has_manual_seal, seal_setup_warnings, seal_statuses};
 pub use change::{

@@ -1,15 +1,17 @@
 //! Which steps of `docs/production.md` a cluster lacks.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_admin_api::proto::{MissingStep, ProductionReport, RecordDrillResponse};
 use keystead_crypto::seal::SealKind;
+use keystead_lifecycle::seals::{ClearSealFile, PACKAGED_SEAL_FILE, advice_on_unused_seals};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::RecordDrill;
 use keystead_state::proto::command::Operation;
-use keystead_types::UnixMillis;
+use keystead_types::{Incarnation, UnixMillis};
 use tonic::Status;
 
 use super::errors::change_failed;
@@ -44,7 +46,10 @@ pub(super) async fn report(
     let missing = causes
         .into_iter()
         .filter_map(|(step, cause)| Some(MissingStep { step: text(step), cause: cause? }));
-    Ok(Some(ProductionReport { missing: missing.collect() }))
+    Ok(Some(ProductionReport {
+        missing: missing.collect(),
+        seal_advice: seal_advice(region).await,
+    }))
 }
 
 pub(super) async fn record_drill(region: &RegionServer) -> Result<RecordDrillResponse, Status> {
@@ -72,6 +77,22 @@ fn too_few_seals(view: &View) -> Option<String> {
         (!kinds.any(SealKind::is_manual))
             .then(|| "people hold no seal: add a passphrase or shares".to_owned())
     }
+}
+
+async fn seal_advice(region: &RegionServer) -> Vec<String> {
+    let view = region.view();
+    let roots = view.wrapped_root_keys();
+    let search = tokio::task::spawn_blocking(|| ClearSealFile::find(Path::new(PACKAGED_SEAL_FILE)));
+    let clear = search.await.unwrap_or_default();
+    let clear = clear.filter(|file| roots.iter().any(|root| root.seal_id == file.seal_id));
+    let mut advice = Vec::from_iter(clear.as_ref().map(ClearSealFile::advice));
+    if view.incarnation() != Incarnation::FIRST {
+        advice.extend(advice_on_unused_seals(roots, |root| {
+            let will_be_used = clear.as_ref().is_some_and(|file| file.seal_id == root.seal_id);
+            will_be_used || region.keyring().has_open_seal(root)
+        }));
+    }
+    advice
 }
 
 /// One place that works is enough.
