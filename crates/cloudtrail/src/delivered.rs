@@ -23,7 +23,7 @@ use serde_json::Value;
 /// How long one page reads, and how long it waits for one object.
 const READ_TIME: Duration = Duration::from_secs(3);
 const OBJECT_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_OBJECT_BYTES: u64 = 32 << 20;
+pub(crate) const MAX_OBJECT_BYTES: u64 = 32 << 20;
 const MAX_CACHED_DIGESTS: usize = 200_000;
 /// The next page usually begins within the last log files of this one.
 const MAX_CACHED_FILES: usize = 3;

@@ -23,6 +23,7 @@ mod release;
 mod search;
 mod service;
 mod upkeep;
+mod uploads;
 mod usage;
 
 pub use api::operation_of_target;

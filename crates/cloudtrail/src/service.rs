@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 
 use crate::counter::Counters;
 use crate::delivered::Delivered;
+use crate::uploads::Uploads;
 
 /// How many searches, proofs and verifications read this node's files at one time.
 const MAX_READERS: usize = 2;
@@ -49,7 +50,7 @@ pub struct CloudTrail {
     /// Held while the store gets a key.
     pub(crate) key_change: tokio::sync::Mutex<()>,
     /// Held during a delivery.
-    pub(crate) delivering: tokio::sync::Mutex<()>,
+    pub(crate) delivering: tokio::sync::Mutex<Uploads>,
     pub(crate) delivered: Option<Delivered>,
     pub(crate) delivery_failure: Mutex<Option<String>>,
     pub(crate) counters: Arc<Mutex<Counters>>,
@@ -77,7 +78,7 @@ impl CloudTrail {
             started: clock::now().seconds(),
             stage: Stage::Serving.into(),
             key_change: ().into(),
-            delivering: ().into(),
+            delivering: Uploads::default().into(),
             delivery_failure: Mutex::default(),
             counters: Arc::default(),
             has_seen_damage: false.into(),

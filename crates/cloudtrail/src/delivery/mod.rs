@@ -7,6 +7,8 @@
 mod objects;
 mod orphans;
 mod state;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,7 +26,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::keys;
 use crate::service::{CloudTrail, DeliveryOptions, lock};
-use objects::{Layout, Object, Records, SIGNATURE_ALGORITHM};
+use crate::uploads::{Object, Outcome, Uploads};
+use objects::{Layout, Link, Records, SIGNATURE_ALGORITHM};
 use state::{Extent, State};
 
 pub(crate) use objects::trail_name;
@@ -41,12 +44,15 @@ const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Digests are named by the second.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// How many successive seconds are tried as the name of one digest.
+const MAX_DIGEST_NAMES: usize = 60;
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 struct Delivery<'a> {
     service: &'a CloudTrail,
     options: &'a DeliveryOptions,
     storage: &'a Storage,
+    uploads: &'a mut Uploads,
     key: KeyMaterial,
     state: State,
 }
@@ -103,7 +109,8 @@ impl CloudTrail {
 
     /// Returns whether to go on at once.
     async fn deliver_once(&self) -> io::Result<bool> {
-        let (_alone, store) = (self.delivering.lock().await, self.store()?);
+        let mut uploads = self.delivering.lock().await;
+        let store = self.store()?;
         let Some((options, delivered)) = self.delivery.as_ref().zip(self.delivered.as_ref()) else {
             return Ok(false);
         };
@@ -112,11 +119,21 @@ impl CloudTrail {
         }
         let key =
             keys::open_or_create(&self.region, keys::DIGEST_KEY).await.map_err(io::Error::other)?;
+        // The bucket of a drill is that of the original. Only a node with a state gets this far.
+        if self.region.view().lineage().is_drill() {
+            return Ok(false);
+        }
         let is_reported =
             self.region.view().audit().delivery(&store.log(LogName::Requests).origin()).is_some();
         let state = self.with_store(move |store| State::read(store, is_reported)).await?;
-        let mut delivery =
-            Delivery { service: self, options, storage: &delivered.storage, key, state };
+        let mut delivery = Delivery {
+            service: self,
+            options,
+            storage: &delivered.storage,
+            uploads: &mut uploads,
+            key,
+            state,
+        };
         let has_more = delivery.deliver().await?;
         self.report_delivery(delivery.state.to_report()).await;
         Ok(has_more)
@@ -155,6 +172,7 @@ impl Delivery<'_> {
                 }
                 self.save(State { plan: Some((time, end)), planned_change, ..self.state.clone() })
                     .await?;
+                *self.uploads = Uploads::of_new_plan();
                 (time, end)
             }
         };
@@ -177,18 +195,14 @@ impl Delivery<'_> {
             let Part { log_files, records, next } = read.await?;
             count += records;
             for (account, object, entry) in log_files {
-                self.upload(object, &[]).await?;
+                self.upload_log_file(object).await?;
                 files.entry(account).or_default().push(entry);
             }
             (position, parts) = (if next > position { next } else { end }, parts + 1);
         }
         let mut chains = self.state.chains.clone();
         for (account, files) in files {
-            let (object, link) =
-                layout.digest(&account, (&files, chains.get(&account)), &self.key)?;
-            let metadata =
-                [("signature", &link.signature[..]), ("signature-algorithm", SIGNATURE_ALGORITHM)];
-            self.upload(object, &metadata).await?;
+            let link = self.upload_digest(layout.clone(), &account, &files).await?;
             chains.insert(account, link);
         }
         if let Some(reached) = log.number_at(&extent.origin, position) {
@@ -227,8 +241,33 @@ impl Delivery<'_> {
         due.map(|(account, _)| account.clone()).collect()
     }
 
-    async fn upload(&self, object: Object, metadata: &[(&str, &str)]) -> io::Result<()> {
-        Ok(self.storage.write_with_metadata(&object.name, object.gzipped, metadata).await?)
+    async fn upload_log_file(&mut self, object: Object) -> io::Result<()> {
+        if self.uploads.upload(self.storage, &object, &[]).await? == Outcome::NameTaken {
+            // The name has the hash of the records, so the file in the bucket is damaged.
+            self.storage.write(&object.name, object.gzipped).await?;
+        }
+        Ok(())
+    }
+
+    /// An earlier attempt may have left a different digest, if retention has dropped records since.
+    /// The bucket is not trusted, so that one is not continued: this one takes the next free second.
+    async fn upload_digest(
+        &mut self,
+        mut layout: Layout,
+        account: &str,
+        files: &[Value],
+    ) -> io::Result<Link> {
+        let previous = self.state.chains.get(account);
+        for _ in 0..MAX_DIGEST_NAMES {
+            let (object, link) = layout.digest(account, (files, previous), &self.key)?;
+            let metadata =
+                [("signature", &link.signature[..]), ("signature-algorithm", SIGNATURE_ALGORITHM)];
+            match self.uploads.upload(self.storage, &object, &metadata).await? {
+                Outcome::Stored => return Ok(link),
+                Outcome::NameTaken => layout.time = layout.time.plus(1000),
+            }
+        }
+        Err(io::Error::other(format!("the bucket has other digests of the trail {}", layout.trail)))
     }
 
     async fn save(&mut self, state: State) -> io::Result<()> {

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use time::macros::format_description;
 
 use crate::keys;
+use crate::uploads::Object;
 
 pub(super) const SIGNATURE_ALGORITHM: &str = "SHA256withRSA";
 
@@ -32,12 +33,6 @@ pub(super) struct Layout {
     pub region: String,
     pub trail: String,
     pub time: UnixMillis,
-}
-
-pub(super) struct Object {
-    /// Without the prefix.
-    pub name: String,
-    pub gzipped: Vec<u8>,
 }
 
 /// The records of one account, until they become a log file.
