@@ -12,10 +12,18 @@ extern crate self as keystead_lifecycle;
 
 #[path = "../../crates/lifecycle/src/backup/format.rs"]
 mod backup;
+#[path = "../../crates/backups/src/archive/claims.rs"]
+mod claims;
+#[path = "../../crates/backups/src/archive/contents.rs"]
+mod contents;
+#[path = "../../crates/backups/src/archive/histories.rs"]
+mod histories;
 #[path = "../../crates/backups/src/archive/names.rs"]
 mod names;
 #[path = "../../crates/backups/src/archive/replay.rs"]
 mod replay;
+#[path = "../../crates/backups/src/archive/replayed.rs"]
+mod replayed;
 #[path = "../../crates/backups/src/archive/segment.rs"]
 mod segment;
 
@@ -23,6 +31,8 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use backup::proto::{LogEntry, SegmentHeader};
+use contents::File;
+use histories::Catalog;
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_state::proto::command::Operation;
@@ -32,7 +42,7 @@ use keystead_types::UnixMillis;
 use libfuzzer_sys::fuzz_target;
 use names::{ArchiveId, BaseName, SegmentName};
 use prost::Message;
-use replay::{File, Replay};
+use replay::{Replay, ReplayInput};
 
 const MAX_FILES: usize = 12;
 const CLUSTER: [u8; 16] = [7; 16];
@@ -68,20 +78,34 @@ fuzz_target!(|data: &[u8]| {
     files.sort_by_key(|(file, _)| file.order());
     let listed = BTreeSet::from_iter(files.iter().map(|(file, _)| *file));
     let mut ignore = |_: &View, _: &ChangeRecord| {};
-    let mut replay = Replay::new((&archive, &listed), &KEYRING, Some(UnixMillis(100)), &mut ignore);
+    let mut catalog = Catalog::new(&listed);
+    let mut replay = Replay::new(ReplayInput {
+        archive: &archive,
+        keyring: &KEYRING,
+        listed: &listed,
+        history: &listed,
+        until: Some(UnixMillis(100)),
+        records: &mut ignore,
+    });
     for (file, bytes) in &files {
         if let File::Segment(name) = file {
             let has_proof = segment::Segment::parse(bytes, &archive, *name)
                 .is_ok_and(|it| it.has_proof(&KEYRING));
             assert!(has_proof || changed.contains(&file.to_string()));
         }
-        if replay.add(*file, bytes).is_err() {
+        let contents = file.open(bytes.clone(), &archive, &KEYRING);
+        if let Ok(contents) = &contents {
+            catalog.note(*file, contents);
+        }
+        if replay.add(*file, contents).is_err() {
             return;
         }
     }
-    assert!(replay.shorter_history().is_subset(&listed));
+    let (replayed, evidence) = replay.finish();
+    catalog.learn(evidence);
+    assert_eq!(BTreeSet::from_iter(catalog.histories().into_iter().flatten()), listed);
     for path in changed {
-        assert!(replay.result.findings.iter().any(|it| it.subject == path), "{path} is not named");
+        assert!(replayed.findings.iter().any(|it| it.subject == path), "{path} is not named");
     }
 });
 

@@ -2,34 +2,42 @@
 //! the format.
 //!
 //! ```text
-//! log ─► writer ─► place ─► reader ─► replay ─► state, audit records
-//!          ▲         │
-//!          └── end ◄─┘      the witness of a starting node
+//! log ─► node ─► place ─► reader ─► replay ─► state, audit records
+//!         ▲        │
+//!         └────────┘      the end, and other histories
 //! ```
+//!
+//! The fuzz targets also compile `claims`, `contents`, `histories`, `names`, `replay`, `replayed` and
+//! `segment`. These may use only each other and the format of backups.
 
-mod bases;
-mod end;
+mod conflict;
 mod folder;
-// The fuzz targets also compile `names`, `replay` and `segment`. Of this crate, these may use only each
-// other and the format of backups.
 mod names;
 mod reader;
+#[cfg(test)]
+mod reader_tests;
+mod claims;
+mod contents;
+mod histories;
+mod listing;
+mod reading;
+mod replayed;
 mod replay;
 mod search;
 mod segment;
-mod service;
+mod node;
 mod settings;
 mod status;
 #[cfg(test)]
 mod tests;
-mod writer;
 
 pub use folder::ArchiveFolder;
-pub use names::ArchiveId;
-pub use reader::{ArchiveReader, DAMAGED, ReadOptions, Restored};
-pub use replay::{Finding, Replayed};
-pub use search::{choose_archive, find_archives};
-pub use service::{follow_strict_setting, run_archive};
+pub use names::{ArchiveId, SegmentName};
+pub use reader::{ArchiveReader, ArchiveTestError};
+pub use reading::{ReadOptions, Restored, drop_superseded};
+pub use replayed::{Finding, Replayed, Stop};
+pub use search::{find_archive, find_archives};
+pub use conflict::{ConflictKind, HistoryConflict};
+pub use node::{follow_strict_setting, run_archive, write_forever};
 pub use settings::{Archive, ArchivePlace, Retention};
-pub use status::{PlaceStatus, Work};
-pub use writer::write_forever;
+pub use status::PlaceStatus;

@@ -1,80 +1,93 @@
-//! Lists and reads an archive, for a replay.
+//! Opens an archive, and reads it for a restore or for a test.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
+use std::sync::OnceLock;
 
 use futures::future::BoxFuture;
-use futures::{StreamExt, stream};
-use keystead_audit::ArchivedRecords;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{WrappedRootKey, newest_epoch};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::backup::proto::SegmentHeader;
 use keystead_state::View;
-use keystead_state::proto::ChangeRecord;
-use keystead_storage::DRAFT_SUFFIX;
+use keystead_state::proto::Ancestry;
 use keystead_types::UnixMillis;
 
+use super::contents::File;
 use super::folder::ArchiveFolder;
-use super::names::BaseName;
-use super::replay::{File, OTHER_HISTORY, Replay, Replayed};
-use super::segment::{HEAD_BYTES, MAX_SEGMENT_BYTES, Segment, wrapped_root_keys};
+use super::listing::Listing;
+use super::names::{BaseName, SegmentName};
+use super::reading::{Goal, ReadHistory, ReadOptions, Reading, Restored, drop_superseded};
+use super::replayed::Replayed;
+use super::segment::{Segment, wrapped_root_keys};
 
-/// Begins the error of a test restore that has findings. The node then writes a new base.
-pub const DAMAGED: &str = "the archive is damaged";
-const CONCURRENT_READS: usize = 16;
 /// So many of the last segments are asked for the seals and the time, since some may be damaged.
 const LAST_SEGMENTS: usize = 4;
+/// The search for them ends after so many files, since all may be in cold storage.
+const MAX_LAST_SEGMENTS: usize = 64;
+/// A test begins at the last base but one, so that it also applies segments.
+const TESTED_BASES: usize = 2;
 
 pub struct ArchiveReader {
     pub folder: ArchiveFolder,
-    /// The archives of the incarnations that this one continues, the oldest first.
-    pub earlier: Vec<Self>,
-    files: BTreeSet<File>,
-    added_base: Option<(File, Vec<u8>)>,
-    /// Files that look like those of an archive, under names that no node writes.
-    misnamed: Vec<String>,
+    listing: Listing,
     /// Not verified; the newest first.
     last_headers: Vec<SegmentHeader>,
+    /// Why no file has told the seals.
+    seals_failure: OnceLock<String>,
 }
 
-#[derive(Default, Clone, Copy)]
-pub struct ReadOptions<'a> {
-    pub until: Option<UnixMillis>,
-    /// The directory for a temporary file of audit records. Without it, they are dropped.
-    pub records_in: Option<&'a Path>,
-}
-
-pub struct Restored {
-    pub replayed: Replayed,
-    pub records: Option<ArchivedRecords>,
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveTestError {
+    /// A new base helps.
+    #[error("the archive is damaged: {0}")]
+    Damaged(String),
+    /// The test says nothing about the archive.
+    #[error(transparent)]
+    Failed(#[from] io::Error),
 }
 
 impl ArchiveReader {
+    /// Opens the archive with the files that delete markers hide.
     pub async fn open(folder: ArchiveFolder) -> io::Result<Self> {
-        let (mut files, mut misnamed) = (BTreeSet::new(), Vec::new());
-        for path in folder.list("", "", usize::MAX).await? {
-            // macOS adds files whose names begin with a dot.
-            let looks_like_ours = !path.contains("/.")
-                && !path.ends_with(DRAFT_SUFFIX)
-                && (path.contains(".segment") || path.ends_with(".backup"));
-            match File::parse(&path) {
-                Some(file) => _ = files.insert(file),
-                None => misnamed.extend(looks_like_ours.then_some(path)),
-            }
-        }
-        let mut last_headers = Vec::new();
-        for file in files.iter().rev() {
-            let (File::Segment(name), ..LAST_SEGMENTS) = (file, last_headers.len()) else { break };
-            let head = folder.read_head(&name.to_string()).await?;
-            last_headers.extend(Segment::parse(&head, &folder.id, *name).map(|it| it.header));
-        }
-        Ok(Self { folder, earlier: Vec::new(), files, added_base: None, misnamed, last_headers })
+        let listing = Listing::of_all_versions(&folder).await?;
+        Self::with_listing(folder, listing).await
     }
 
-    /// Takes a backup as a further base.
+    /// Opens the archive for a test. It lists no versions, so a hidden file counts as missing.
+    pub async fn open_visible(folder: ArchiveFolder) -> io::Result<Self> {
+        let listing = Listing::of_visible_files(&folder).await?;
+        Self::with_listing(folder, listing).await
+    }
+
+    async fn with_listing(folder: ArchiveFolder, listing: Listing) -> io::Result<Self> {
+        let last = Vec::from_iter(
+            listing.files.iter().rev().take(MAX_LAST_SEGMENTS).map_while(File::segment),
+        );
+        let mut reader =
+            Self { folder, listing, last_headers: Vec::new(), seals_failure: OnceLock::new() };
+        for name in last {
+            let header = reader.header(name).await?;
+            reader.last_headers.extend(header);
+            if reader.last_headers.len() == LAST_SEGMENTS {
+                break;
+            }
+        }
+        Ok(reader)
+    }
+
+    /// Returns `None` for a file that is damaged or unreadable, which the replay reports.
+    async fn header(&self, name: SegmentName) -> io::Result<Option<SegmentHeader>> {
+        let parse = |head: Vec<u8>| match Segment::parse(&head, &self.folder.id, name) {
+            Ok(segment) => Ok(segment.header),
+            Err(error) => Err(error.to_string()),
+        };
+        Ok(self.listing.parse_head(File::Segment(name), parse).await?.ok())
+    }
+
+    /// Takes a backup as a further base. It makes a history complete only if a digest or its lineage
+    /// shows that it is of that history, and it is never a history of its own.
     pub fn add_base(&mut self, backup: Vec<u8>) -> io::Result<()> {
         let info = Backup::open(&backup[..]).map_err(io::Error::other)?.info().clone();
         if (info.cluster, info.incarnation) != (self.folder.id.cluster, self.folder.id.incarnation)
@@ -83,121 +96,237 @@ impl ArchiveReader {
                 "it is of another cluster or incarnation than the archive",
             ));
         }
-        let file = File::Base(BaseName { index: info.index, time: info.clock, id: 0 });
-        self.files.insert(file);
-        self.added_base = Some((file, backup));
+        let id = self.listing.files.len() as u64;
+        let name = BaseName { index: info.index, time: info.clock, id };
+        self.listing.add_backup(File::Added(name), backup);
         Ok(())
     }
 
+    /// Returns the bases, the oldest first.
     pub fn bases(&self) -> Vec<BaseName> {
-        self.files.iter().map_while(File::base).collect()
+        let mut bases = Vec::from_iter(self.listing.files.iter().map_while(File::base));
+        bases.sort();
+        bases
     }
 
     pub fn segment_count(&self) -> usize {
-        self.files.len() - self.bases().len()
+        self.listing.files.len() - self.bases().len()
     }
 
     /// Counts the segments before the oldest base, which no restore can use.
     pub fn segments_without_base(&self) -> usize {
-        self.files.iter().filter(|file| self.is_before_oldest_base(file)).count()
+        self.listing.files.len() - self.usable_files().len()
     }
 
-    fn is_before_oldest_base(&self, file: &File) -> bool {
-        let oldest = self.files.first().and_then(File::base).map_or(0, |base| base.index);
-        matches!(file, File::Segment(name) if name.is_before_base(oldest))
+    /// Whether delete markers hide every file, as they do after an operator has deleted the folder.
+    pub fn is_wholly_hidden(&self) -> bool {
+        self.listing.is_wholly_hidden()
     }
 
-    /// Returns the last log index and time, as the files claim them.
+    /// Returns what an operator should know although it is no damage, in whole sentences.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = self.listing.notes();
+        notes.extend(self.seals_failure.get().cloned());
+        notes
+    }
+
+    /// Returns the last log index and time, as the files claim them. If the last files are unreadable,
+    /// the time is an earlier one.
     pub fn claimed_end(&self) -> Option<(u64, UnixMillis)> {
-        let of_segments =
-            self.last_headers.iter().filter_map(|header| match File::parse(&header.path)? {
-                File::Segment(name) => Some((name.last, UnixMillis(header.clock_ms))),
-                File::Base(_) => None,
-            });
-        of_segments.chain(self.bases().iter().map(|base| (base.index, base.time))).max()
+        let mut ends = Vec::from_iter(self.bases().iter().map(|base| (base.index, base.time)));
+        for header in &self.last_headers {
+            let name = SegmentName::parse(&header.path);
+            ends.extend(name.map(|name| (name.last, UnixMillis(header.clock_ms))));
+        }
+        let (index, time) = ends.into_iter().max().unwrap_or_default();
+        Some((index.max(self.listing.files.last()?.end()), time))
     }
 
-    /// Reads the archive from its last base but one, for a test. Returns the state and its term.
-    pub async fn restore_recent(mut self, keyring: &Keyring) -> io::Result<(View, u64)> {
-        let oldest = self.bases().iter().rev().take(2).next_back().map_or(0, |base| base.index);
-        self.files.retain(|file| file.base().is_none_or(|base| base.index >= oldest));
-        self.misnamed.clear();
-        let replayed = self.restore(keyring, ReadOptions::default()).await?.replayed;
-        match (replayed.findings.first(), replayed.end) {
-            (Some(finding), _) => Err(io::Error::other(format!("{DAMAGED}: {finding}"))),
-            (None, None) => Err(io::Error::other(format!("{DAMAGED}: it has no base"))),
-            (None, Some(view)) => Ok((view, replayed.term)),
-        }
+    /// Returns the ancestry in the last segments, which is not verified. Version 0.4.0 wrote none.
+    pub fn claimed_ancestry(&self) -> Option<&Ancestry> {
+        self.last_headers.iter().find_map(|header| header.ancestry.as_ref())
     }
 
     /// Returns the sets of seals that the cluster has had, the newest first. That opens everything.
     pub async fn wrapped_root_keys(&self) -> io::Result<Vec<Vec<WrappedRootKey>>> {
         let mut found = Vec::from_iter(self.last_headers.iter().map(wrapped_root_keys));
-        for base in self.bases().iter().rev() {
-            let (_, head) = self.read(File::Base(*base), Some(HEAD_BYTES)).await?;
-            found.extend(Backup::open(&head[..]).map(|base| base.info().wrapped_root_keys.clone()));
+        for name in self.ends_of_branches() {
+            found.extend(self.header(name).await?.as_ref().map(wrapped_root_keys));
+        }
+        let parse = |head: Vec<u8>| match Backup::open(&head[..]) {
+            Ok(base) => Ok(base.info().wrapped_root_keys.clone()),
+            Err(error) => Err(format!("cannot be read: {error}")),
+        };
+        let bases = Vec::from_iter(self.listing.files.iter().take(self.bases().len()).copied());
+        let mut failure = None;
+        for base in bases.into_iter().rev() {
+            match self.listing.parse_head(base, parse).await? {
+                Ok(roots) => found.push(roots),
+                Err(problem) => {
+                    failure = Some(format!("No file tells the seals: {base} {problem}."))
+                }
+            }
+        }
+        if let Some(failure) = failure.filter(|_| found.is_empty()) {
+            self.seals_failure.get_or_init(|| failure);
         }
         found.sort_by_key(|roots| Reverse(newest_epoch(roots)));
         found.dedup();
         Ok(found)
     }
 
-    /// Reads the whole archive. Of two histories, it follows the longer one.
+    /// Returns the seals of one history, if its end can be read. A clone may have another root key.
+    pub(crate) async fn wrapped_root_keys_at(
+        &self,
+        end: Option<SegmentName>,
+    ) -> io::Result<Vec<WrappedRootKey>> {
+        let Some(end) = end else { return Ok(Vec::new()) };
+        Ok(self.header(end).await?.as_ref().map(wrapped_root_keys).unwrap_or_default())
+    }
+
+    /// Returns some earlier segments at whose end no other begins. A shorter history may end there.
+    fn ends_of_branches(&self) -> Vec<SegmentName> {
+        let segments = self.listing.files.iter().rev().map_while(File::segment);
+        let starts = BTreeSet::from_iter(segments.clone().map(SegmentName::after));
+        let ends = segments.skip(LAST_SEGMENTS).filter(|name| !starts.contains(&name.last));
+        ends.take(LAST_SEGMENTS).collect()
+    }
+
+    /// Reads the whole archive. Returns one result for each history in it, the longest first, and at
+    /// least one. The files of one history are no findings in another.
+    pub fn read_histories<'a>(
+        &'a self,
+        keyring: &'a Keyring,
+        options: ReadOptions<'a>,
+    ) -> BoxFuture<'a, io::Result<Vec<Restored>>> {
+        Box::pin(async move {
+            let files = self.usable_files();
+            let mut histories = Vec::new();
+            for mut history in self.read(&files, keyring, options, Goal::AllHistories).await? {
+                self.report_misnamed(&mut history.restored.replayed);
+                histories.push(history.restored);
+            }
+            Ok(histories)
+        })
+    }
+
+    /// Reads the longest history that no other supersedes. It is a finding if there are others.
     pub fn restore<'a>(
         &'a self,
         keyring: &'a Keyring,
         options: ReadOptions<'a>,
     ) -> BoxFuture<'a, io::Result<Restored>> {
         Box::pin(async move {
-            let (restored, shorter) = self.replay(keyring, options, &BTreeSet::new()).await?;
-            if shorter.is_empty() {
-                return Ok(restored);
+            let mut histories = self.read_histories(keyring, options).await?;
+            drop_superseded(&mut histories);
+            let mut longest = histories.remove(0);
+            if !histories.is_empty() {
+                let problem = "has files from another history of this cluster";
+                longest.replayed.report("the archive", problem);
             }
-            drop(restored);
-            Ok(self.replay(keyring, options, &shorter).await?.0)
+            Ok(longest)
         })
     }
 
-    async fn replay(
-        &self,
+    /// Reads one history from its last base but one, for a test. Returns the state and its term.
+    ///
+    /// `own_end` is the last segment of the node's own history. Without it, the longest one is tested.
+    pub async fn restore_recent(
+        self,
         keyring: &Keyring,
-        options: ReadOptions<'_>,
-        of_other_history: &BTreeSet<File>,
-    ) -> io::Result<(Restored, BTreeSet<File>)> {
-        let mut records =
-            options.records_in.map(|dir| ArchivedRecords::new(tempfile::tempfile_in(dir)));
-        let mut keep = |view: &View, change: &ChangeRecord| {
-            records.iter_mut().for_each(|records| records.push(view, change));
-        };
-        let mut replay =
-            Replay::new((&self.folder.id, &self.files), keyring, options.until, &mut keep);
-        self.misnamed.iter().for_each(|path| replay.report(path, "has a name that no node writes"));
-        let mut files = Vec::from_iter(self.files.iter().copied());
-        files.retain(|file| !self.is_before_oldest_base(file));
-        files.sort_by_key(File::order);
-        // A base is read when its turn comes, so that only one is in memory, and no read times out
-        // while it is loaded.
-        let groups = files.chunk_by(|one, next| one.base().or(next.base()).is_none());
-        for group in Vec::from_iter(groups.map(<[File]>::to_vec)) {
-            let mut reads = stream::iter(group)
-                .map(|file| self.read(file, file.base().is_none().then_some(MAX_SEGMENT_BYTES)))
-                .buffered(CONCURRENT_READS);
-            while let Some((file, bytes)) = reads.next().await.transpose()? {
-                if of_other_history.contains(&file) {
-                    replay.report(file, OTHER_HISTORY);
-                } else {
-                    replay.add(file, &bytes).map_err(io::Error::other)?;
-                }
-            }
+        own_end: Option<SegmentName>,
+    ) -> Result<(View, u64), ArchiveTestError> {
+        if let Some(end) = own_end {
+            self.ensure_testable(end)?;
         }
-        let (shorter, replayed) = (replay.shorter_history(), replay.result);
-        Ok((Restored { replayed, records }, shorter))
+        let replayed = self.replay_recent(keyring, own_end).await?;
+        if !replayed.needed_seals.is_empty() && replayed.findings.is_empty() {
+            let seals = replayed.needed_seals.join(", ");
+            let error = format!("the archive needs a seal from after `root rotate`: {seals}");
+            return Err(io::Error::other(error).into());
+        }
+        if let Some(finding) = replayed.findings.first() {
+            return Err(ArchiveTestError::Damaged(finding.to_string()));
+        }
+        let Some(view) = replayed.end else {
+            return Err(ArchiveTestError::Damaged("it has no base".into()));
+        };
+        if !replayed.is_complete {
+            return Err(io::Error::other("no digest confirms the last segments yet").into());
+        }
+        Ok((view, replayed.term))
     }
 
-    async fn read(&self, file: File, limit: Option<u64>) -> io::Result<(File, Vec<u8>)> {
-        if let Some(added) = self.added_base.as_ref().filter(|(added, _)| *added == file) {
-            return Ok(added.clone());
+    fn ensure_testable(&self, own_end: SegmentName) -> Result<(), ArchiveTestError> {
+        if self.listing.files.contains(&File::Segment(own_end)) {
+            return Ok(());
         }
-        Ok((file, self.folder.read(&file.to_string(), limit).await?))
+        if self.bases().first().is_some_and(|base| own_end.is_before_base(base.index)) {
+            let error = format!("retention has removed {own_end} before the test");
+            return Err(io::Error::other(error).into());
+        }
+        Err(ArchiveTestError::Damaged(format!("{own_end} is missing")))
     }
+
+    async fn replay_recent(
+        &self,
+        keyring: &Keyring,
+        own_end: Option<SegmentName>,
+    ) -> io::Result<Replayed> {
+        let last_index = own_end.map_or(u64::MAX, |end| end.last);
+        let mut bases = self.bases();
+        bases.retain(|base| base.index <= last_index);
+        let mut first = bases.len().saturating_sub(TESTED_BASES);
+        loop {
+            let mut files = self.files_from(bases.get(first).map_or(0, |base| base.index));
+            files.retain(|file| file.end() <= last_index);
+            files.extend(own_end.map(File::Segment));
+            let goal = Goal::Test { own_end };
+            let history = self.read(&files, keyring, ReadOptions::default(), goal).await?.remove(0);
+            let own_bases = history.files.iter().map_while(File::base).count();
+            if own_bases >= TESTED_BASES || first == 0 {
+                return Ok(history.restored.replayed);
+            }
+            // Some of the bases were of another history.
+            first = first.saturating_sub(TESTED_BASES - own_bases);
+        }
+    }
+
+    fn read<'a>(
+        &'a self,
+        files: &'a BTreeSet<File>,
+        keyring: &'a Keyring,
+        options: ReadOptions<'a>,
+        goal: Goal,
+    ) -> BoxFuture<'a, io::Result<Vec<ReadHistory>>> {
+        let archive = &self.folder.id;
+        let reading = Reading { archive, listing: &self.listing, files, keyring, options, goal };
+        Box::pin(async move { reading.run().await })
+    }
+
+    fn usable_files(&self) -> BTreeSet<File> {
+        match self.listing.files.first() {
+            Some(File::Base(_)) => self.files_from(self.bases()[0].index),
+            // The segments before an added base show whether it is of their history.
+            _ => self.listing.files.clone(),
+        }
+    }
+
+    fn files_from(&self, base_index: u64) -> BTreeSet<File> {
+        self.listing.files.iter().filter(|file| !file.is_before_base(base_index)).copied().collect()
+    }
+
+    /// A renamed file may be the end of the history, unless its name still shows an earlier index.
+    fn report_misnamed(&self, replayed: &mut Replayed) {
+        let end = replayed.end.as_ref().map_or(0, View::applied_index);
+        for path in &self.listing.misnamed {
+            replayed.report(path, "has a name that no node writes");
+            replayed.is_complete &= index_in_name(path).is_some_and(|index| index <= end);
+        }
+    }
+}
+
+fn index_in_name(path: &str) -> Option<u64> {
+    let name = path.rsplit('/').next()?;
+    name.split_once('-')?.0.parse().ok()
 }

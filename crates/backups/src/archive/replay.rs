@@ -1,271 +1,396 @@
-//! Builds the state from the files of an archive, and names each one that does not fit. No I/O.
+//! Builds the state from the files of one history, and names each one that does not fit. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_crypto::seal::newest_epoch;
-use keystead_lifecycle::backup::Backup;
-use keystead_lifecycle::backup::proto::{LogEntry, SegmentHeader};
-use keystead_state::proto::ChangeRecord;
+use keystead_crypto::seal::{WrappedRootKey, newest_epoch};
+use keystead_lifecycle::backup::proto::LogEntry;
 use keystead_state::proto::command::Operation;
+use keystead_state::proto::{ChangeRecord, Tenure};
 use keystead_state::{Command, UnknownCommand, View, apply};
 use keystead_types::UnixMillis;
 use prost::Message;
 
+use super::claims::StateAt;
+use super::contents::{Contents, File, Problem, VerifiedSegment};
+use super::histories::Evidence;
 use super::names::{ArchiveId, BaseName, SegmentName};
-use super::segment::{Segment, SegmentError, root_epoch};
-
-pub const OTHER_HISTORY: &str = "is from another history of this cluster";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum File {
-    Base(BaseName),
-    Segment(SegmentName),
-}
-
-/// A fault of the archive.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
-    /// A path, or a range of log entries.
-    pub subject: String,
-    pub problem: String,
-}
-
-#[derive(Default)]
-pub struct Replayed {
-    /// The state at the end of the archive; `None` if no base can be read.
-    pub end: Option<View>,
-    /// The state at the time that was asked for, if the archive goes on, and how many findings concern it.
-    pub stop: Option<(View, usize)>,
-    pub begins_at: UnixMillis,
-    pub term: u64,
-    pub findings: Vec<Finding>,
-    /// Periods of which the archive has the result, but not the single changes and their audit records.
-    pub gaps: Vec<(UnixMillis, UnixMillis)>,
-}
+use super::replayed::{Replayed, Stop};
+use super::segment::{SegmentError, root_epoch, wrapped_root_keys};
 
 /// Takes the audit records that leave the state.
 pub type RecordSink<'a> = &'a mut (dyn FnMut(&View, &ChangeRecord) + Send);
 
-pub struct Replay<'a> {
-    archive: &'a ArchiveId,
-    keyring: &'a Keyring,
-    listed: &'a BTreeSet<File>,
-    until: UnixMillis,
-    records: RecordSink<'a>,
-    pub result: Replayed,
-    /// Whether no entry is missing since the last base.
-    is_exact: bool,
-    /// The ids of the last commands, for segments that overlap.
-    command_ids: BTreeMap<u64, Vec<u8>>,
-    /// Segments that begin before the next base, and end after it.
-    straddling: Vec<(SegmentName, SegmentHeader, Vec<LogEntry>)>,
-    /// For each verified segment, the one before it.
-    links: BTreeMap<SegmentName, Option<SegmentName>>,
-    foreign: BTreeSet<SegmentName>,
+pub struct ReplayInput<'a> {
+    pub archive: &'a ArchiveId,
+    pub keyring: &'a Keyring,
+    /// The files of all histories.
+    pub listed: &'a BTreeSet<File>,
+    /// The files that the replay will get, in [`File::order`].
+    pub history: &'a BTreeSet<File>,
+    pub until: Option<UnixMillis>,
+    pub records: RecordSink<'a>,
 }
 
-impl File {
-    pub fn parse(path: &str) -> Option<Self> {
-        BaseName::parse(path)
-            .map(Self::Base)
-            .or_else(|| SegmentName::parse(path).map(Self::Segment))
-    }
+/// How far the current state is known to be one that the history had.
+#[derive(Clone, Copy, PartialEq)]
+enum Certainty {
+    Exact,
+    /// The state is an added backup, which may be of another history.
+    Unproven,
+    /// A segment was applied after a file that it has no link to. The next digest decides.
+    Guessed {
+        segment: File,
+        earlier: File,
+    },
+    /// Entries are missing, or there is no state.
+    Inexact,
+}
 
-    /// A replay takes the files in the order of this key.
-    pub fn order(&self) -> (u64, Self) {
-        match self {
-            Self::Base(base) => (base.index, *self),
-            Self::Segment(segment) => (segment.after(), *self),
-        }
-    }
+/// What would show that the state at the requested time is complete.
+#[derive(Clone, Copy, PartialEq)]
+enum StopProof {
+    /// The next digest matches.
+    Digest,
+    /// The segment after a gap shows that no file was ever written within the gap.
+    LinkOverGap,
+}
 
-    pub fn base(&self) -> Option<BaseName> {
-        if let Self::Base(base) = self { Some(*base) } else { None }
-    }
+pub struct Replay<'a> {
+    input: ReplayInput<'a>,
+    result: Replayed,
+    certainty: Certainty,
+    stop_awaits: Option<StopProof>,
+    /// The file that the current state ends with.
+    source: Option<File>,
+    verified: BTreeSet<SegmentName>,
+    /// The greatest index of the verified files, and the last tenure that they name.
+    verified_end: u64,
+    last_tenure: Option<Tenure>,
+    base_indexes: BTreeSet<u64>,
+    /// The digests that the segments give at the indexes of bases.
+    digests: BTreeMap<u64, [u8; 16]>,
+    /// Segments that begin before the next base, and end after it.
+    straddling: Vec<VerifiedSegment>,
+    /// The sealed root keys of the last segment that the keyring cannot open.
+    later_roots: Vec<WrappedRootKey>,
+    locked_bases: BTreeMap<File, Vec<WrappedRootKey>>,
+    evidence: Vec<Evidence>,
+    /// This becomes evidence when a digest confirms the state.
+    unconfirmed: Vec<Evidence>,
 }
 
 impl<'a> Replay<'a> {
-    pub fn new(
-        (archive, listed): (&'a ArchiveId, &'a BTreeSet<File>),
-        keyring: &'a Keyring,
-        until: Option<UnixMillis>,
-        records: RecordSink<'a>,
-    ) -> Self {
+    pub fn new(input: ReplayInput<'a>) -> Self {
+        let bases = input.history.iter().map_while(File::base);
         Self {
-            archive,
-            keyring,
-            listed,
-            until: until.unwrap_or(UnixMillis(u64::MAX)),
-            records,
+            base_indexes: bases.map(|base| base.index).collect(),
+            input,
             result: Replayed::default(),
-            is_exact: false,
-            command_ids: BTreeMap::new(),
+            certainty: Certainty::Inexact,
+            stop_awaits: None,
+            source: None,
+            verified: BTreeSet::new(),
+            verified_end: 0,
+            last_tenure: None,
+            digests: BTreeMap::new(),
             straddling: Vec::new(),
-            links: BTreeMap::new(),
-            foreign: BTreeSet::new(),
+            later_roots: Vec::new(),
+            locked_bases: BTreeMap::new(),
+            evidence: Vec::new(),
+            unconfirmed: Vec::new(),
         }
     }
 
     /// # Errors
     /// The archive needs a newer version of Keystead.
-    pub fn add(&mut self, file: File, bytes: &[u8]) -> Result<(), UnknownCommand> {
-        match file {
-            File::Base(name) => self.add_base(name, bytes),
-            File::Segment(name) => self.add_segment(name, bytes),
-        }
-    }
-
-    pub fn report(&mut self, subject: impl ToString, problem: impl ToString) {
-        let finding = Finding { subject: subject.to_string(), problem: problem.to_string() };
-        if self.result.findings.last() != Some(&finding) {
-            self.result.findings.push(finding);
-        }
-    }
-
-    /// If the archive has two histories, returns the files that are not of the longer one.
-    pub fn shorter_history(&self) -> BTreeSet<File> {
-        let last = self.links.keys().next_back().filter(|_| !self.foreign.is_empty());
-        let previous = |name: &SegmentName| self.links.get(name).copied()?.filter(|it| it < name);
-        let longer: BTreeSet<_> = std::iter::successors(last.copied(), previous).collect();
-        let ends: BTreeSet<_> = longer.iter().map(|name| name.last).collect();
-        let is_of_shorter = |file: &&File| match file {
-            _ if ends.first().is_none_or(|first| file.order().0 < *first) => false,
-            File::Base(base) => !ends.contains(&base.index),
-            File::Segment(name) => self.links.contains_key(name) && !longer.contains(name),
-        };
-        self.listed.iter().filter(is_of_shorter).copied().collect()
-    }
-
-    fn add_base(&mut self, name: BaseName, bytes: &[u8]) -> Result<(), UnknownCommand> {
-        match Backup::open(bytes).and_then(|backup| backup.decrypt_with(self.keyring)) {
-            Err(error) => self.report(name, format!("cannot be read: {error}")),
-            Ok((_, base)) if ArchiveId::of(&base).as_ref() != Some(self.archive) => {
-                self.report(name, SegmentError::Foreign);
+    pub fn add(
+        &mut self,
+        file: File,
+        contents: Result<Contents, Problem>,
+    ) -> Result<(), UnknownCommand> {
+        match contents {
+            Err(problem) => self.result.report(file, problem),
+            Ok(Contents::LockedState(roots)) => _ = self.locked_bases.insert(file, roots),
+            Ok(Contents::Segment(segment)) => self.add_segment(*segment)?,
+            Ok(Contents::State { view, term }) => {
+                self.result.term = self.result.term.max(term);
+                self.add_base(file, *view);
+                for segment in std::mem::take(&mut self.straddling) {
+                    self.apply_segment(&segment)?;
+                    self.keep_if_straddling(segment, file.end());
+                }
             }
-            Ok((info, _)) if info.index != name.index => self.report(name, SegmentError::Misplaced),
-            Ok((info, base)) => {
-                self.result.term = self.result.term.max(info.term);
-                self.continue_from(name, base);
-            }
-        }
-        for (name, header, entries) in std::mem::take(&mut self.straddling) {
-            self.apply_segment(name, &header, &entries)?;
         }
         Ok(())
     }
 
-    fn continue_from(&mut self, name: BaseName, base: View) {
-        match self.result.end.clone() {
-            None => self.result.begins_at = base.clock(),
-            Some(view) if self.is_exact && view.applied_index() > name.index => return,
-            Some(view) => {
-                if view.applied_index() < name.index {
-                    self.result.gaps.push((view.clock(), base.clock()));
-                } else if self.is_exact && view.digest() != base.digest() {
-                    self.report(name, "differs from the state that the segments give");
-                }
-                self.stop_if_past(&view, base.clock());
-                self.pass_released_records(&view, &base);
-            }
-        }
-        (self.result.end, self.is_exact) = (Some(base), true);
+    /// Makes room for the next base. That base is still compared with the digest of this state.
+    pub fn drop_state(&mut self) {
+        self.result.end = None;
+        self.set_certainty(Certainty::Inexact);
     }
 
-    fn add_segment(&mut self, name: SegmentName, bytes: &[u8]) -> Result<(), UnknownCommand> {
-        let opened = Segment::parse(bytes, self.archive, name);
-        let (entries, header) =
-            match opened.and_then(|it| Ok((it.entries(self.keyring)?, it.header))) {
-                Ok(opened) => opened,
-                Err(error) => {
-                    self.report(name, error);
-                    return Ok(());
-                }
-            };
-        let previous = SegmentName::parse(&header.previous);
-        self.links.insert(name, previous);
-        let mut bases = self.listed.iter().map_while(File::base).peekable();
-        let oldest = bases.peek().map_or(0, |base| base.index);
-        let retained = previous.filter(|previous| !previous.is_before_base(oldest));
-        // Two members may have written the same state.
-        let base = BaseName::parse(&header.base)
-            .filter(|own| bases.clone().all(|it| it.index != own.index));
-        for needed in retained.map(File::Segment).into_iter().chain(base.map(File::Base)) {
-            if !self.listed.contains(&needed) {
-                self.report(needed, "is missing");
+    pub fn finish(mut self) -> (Replayed, Vec<Evidence>) {
+        // Only a segment can prove that there is a later root key.
+        let proven_epoch = newest_epoch(&self.later_roots);
+        for (file, roots) in std::mem::take(&mut self.locked_bases) {
+            if newest_epoch(&roots) > proven_epoch {
+                self.result.report(file, SegmentError::LaterRootKey);
+                self.later_roots = roots;
             }
         }
-        if previous.is_some_and(|it| self.foreign.contains(&it)) || self.contradicts(name, &entries)
-        {
-            self.foreign.insert(name);
-            self.report(name, OTHER_HISTORY);
+        let index = self.result.end.as_ref().map(View::applied_index);
+        self.result.is_complete = self.is_exact() && index >= Some(self.last_index());
+        if !self.result.is_complete {
+            self.result.needed_seals =
+                self.later_roots.into_iter().map(|root| root.seal_id).collect();
+        }
+        (self.result, self.evidence)
+    }
+
+    fn is_exact(&self) -> bool {
+        self.certainty == Certainty::Exact
+    }
+
+    /// Returns the index of the history's last file, be it readable or not.
+    fn last_index(&self) -> u64 {
+        let own_files = self.input.history.iter().filter(|file| !file.is_added());
+        own_files.map(File::end).max().unwrap_or_default()
+    }
+
+    fn add_base(&mut self, file: File, base: View) {
+        let mut certainty = Certainty::Exact;
+        match self.digests.get(&file.end()) {
+            Some(digest) if *digest == base.digest().to_bytes() => {}
+            Some(_) => {
+                self.result.report(file, "differs from the state that the segments give");
+                certainty = Certainty::Inexact;
+            }
+            None if file.is_added() && !self.is_continued_by(&base) => {
+                certainty = Certainty::Unproven;
+            }
+            None => {}
+        }
+        if !file.is_added() {
+            self.note_verified(file, base.lineage().last_tenure().copied());
+        }
+        if self.is_exact() && !self.leads_further(file, certainty) {
+            return;
+        }
+        match self.result.end.take() {
+            Some(view) if self.certainty != Certainty::Unproven => self.pass_over(&view, &base),
+            _ if self.result.gaps.is_empty() => self.result.begins_at = base.clock(),
+            _ => {}
+        }
+        self.result.end = Some(base);
+        self.source = Some(file);
+        self.set_certainty(certainty);
+    }
+
+    /// Whether a base is worth giving up the current, exact state for.
+    fn leads_further(&self, base: File, certainty: Certainty) -> bool {
+        if self.result.end.as_ref().is_some_and(|view| view.applied_index() >= base.end()) {
+            return false;
+        }
+        if certainty != Certainty::Unproven {
+            return true;
+        }
+        // A segment that continues the base will prove it. If files are lost, it is the best there is.
+        let continues = |file: &File| {
+            file.segment().is_some() && (file.start()..=file.end()).contains(&base.end())
+        };
+        let index = self.result.end.as_ref().map_or(0, View::applied_index);
+        let is_last_base = self.base_indexes.last() == Some(&base.end());
+        self.input.history.iter().any(continues) || (is_last_base && index < self.last_index())
+    }
+
+    /// Whether the lineage of a state shows that it has all changes of the whole history.
+    fn is_continued_by(&self, state: &View) -> bool {
+        let Some(mut tenure) = self.last_tenure else { return false };
+        let last_index = self.last_index();
+        // Any entry of an unreadable end may be a change.
+        if self.verified_end < last_index {
+            tenure.last_change = last_index;
+        }
+        state.applied_index() >= last_index && state.lineage().includes(&tenure)
+    }
+
+    /// Goes from a state to a base without the entries between them.
+    fn pass_over(&mut self, view: &View, base: &View) {
+        if view.applied_index() < base.applied_index() {
+            self.result.gaps.push((view.clock(), base.clock()));
+        }
+        if self.stop_if_past(view, base.clock()) && self.is_exact() {
+            let last_segment = self.input.history.last().and_then(File::segment);
+            if last_segment.is_some_and(|segment| segment.last > view.applied_index()) {
+                self.mark_stop(false);
+                self.stop_awaits = Some(StopProof::LinkOverGap);
+            }
+        }
+        self.pass_released_records(view, base);
+    }
+
+    fn add_segment(&mut self, segment: VerifiedSegment) -> Result<(), UnknownCommand> {
+        let name = segment.name;
+        self.verified.insert(name);
+        self.note_verified(File::Segment(name), segment.header.last_tenure);
+        self.check_links(&segment);
+        if segment.entries.is_none() {
+            self.later_roots = wrapped_root_keys(&segment.header);
             return Ok(());
         }
-        self.apply_segment(name, &header, &entries)?;
-        if bases.any(|base| name.after() < base.index && base.index < name.last) {
-            self.straddling.push((name, header, entries));
+        if let Some(digest) = segment.digest()
+            && self.base_indexes.contains(&name.last)
+        {
+            self.digests.insert(name.last, digest);
         }
+        self.apply_segment(&segment)?;
+        self.compare_digest(&segment);
+        self.keep_if_straddling(segment, name.after() + 1);
         Ok(())
     }
 
-    fn contradicts(&mut self, name: SegmentName, entries: &[LogEntry]) -> bool {
-        self.command_ids = self.command_ids.split_off(&name.after());
-        (name.after() + 1..).zip(entries).any(|(index, entry)| {
-            self.command_ids.get(&index).is_some_and(|known| *known != entry.command_id)
-        })
+    fn note_verified(&mut self, file: File, last_tenure: Option<Tenure>) {
+        if file.end() >= self.verified_end {
+            self.verified_end = file.end();
+            self.last_tenure = last_tenure;
+        }
     }
 
-    fn apply_segment(
-        &mut self,
-        name: SegmentName,
-        header: &SegmentHeader,
-        entries: &[LogEntry],
-    ) -> Result<(), UnknownCommand> {
+    fn keep_if_straddling(&mut self, segment: VerifiedSegment, from: u64) {
+        let next_base = self.base_indexes.range(from..).next();
+        if next_base.is_some_and(|index| *index < segment.name.last) {
+            self.straddling.push(segment);
+        }
+    }
+
+    fn check_links(&mut self, segment: &VerifiedSegment) {
+        let listed = self.input.listed;
+        let oldest_base = listed.first().and_then(File::base).map_or(0, |base| base.index);
+        if let Some(previous) = segment.previous()
+            && !previous.is_before_base(oldest_base)
+            && !listed.contains(&File::Segment(previous))
+        {
+            self.result.report(previous, "is missing");
+        }
+        let Some(base) = BaseName::parse(&segment.header.base) else { return };
+        // Two members may have written the same state.
+        if !self.base_indexes.contains(&base.index) {
+            self.result.report(base, "is missing");
+        }
+        if self.stop_awaits.take_if(|proof| *proof == StopProof::LinkOverGap).is_some() {
+            let written = segment.previous().map(|previous| previous.last);
+            let reached = self.result.stop.as_ref().map(|stop| stop.view.applied_index());
+            self.mark_stop(written <= reached);
+        }
+    }
+
+    fn apply_segment(&mut self, segment: &VerifiedSegment) -> Result<(), UnknownCommand> {
+        let VerifiedSegment { name, header, entries } = segment;
+        let file = File::Segment(*name);
         let Some(mut view) = self.result.end.take_if(|view| view.applied_index() < name.last)
         else {
             return Ok(());
         };
         if root_epoch(header) < newest_epoch(view.wrapped_root_keys()) {
-            self.report(name, "is under a root key that was replaced before it");
+            self.result.report(name, "is under a root key that was replaced before it");
             self.result.end = Some(view);
             return Ok(());
         }
         if view.applied_index() < name.after() {
             let missing =
                 format!("the log from entry {} to {}", view.applied_index() + 1, name.after());
-            self.report(missing, format!("is lost: changes after {}", view.clock()));
-            (view, self.is_exact) = (view.with_applied_index(name.after()), false);
+            self.result.report(missing, format!("is lost: changes after {}", view.clock()));
+            view = view.with_applied_index(name.after());
+            self.set_certainty(Certainty::Inexact);
+        } else if let Some(earlier) = self.unlinked_source(segment, &view) {
+            self.certainty = Certainty::Guessed { segment: file, earlier };
         }
-        let applied = view.applied_index();
-        for (index, entry) in
-            (name.after() + 1..).zip(entries).filter(|(index, _)| *index > applied)
-        {
-            self.command_ids.insert(index, entry.command_id.clone());
+        for (index, entry) in (name.after() + 1..).zip(entries.iter().flatten()) {
+            if index <= view.applied_index() {
+                continue;
+            }
             match self.open_command(entry) {
                 Some(command) => self.apply_command(&mut view, index, &command)?,
                 None if entry.command_id.is_empty() => view = view.with_applied_index(index),
                 None => {
-                    self.report(name, "has a command that cannot be read");
-                    (view, self.is_exact) = (view.with_applied_index(index), false);
+                    self.result.report(name, "has a command that cannot be read");
+                    view = view.with_applied_index(index);
+                    self.set_certainty(Certainty::Inexact);
                 }
             }
-        }
-        let digest = &header.state_digest;
-        if self.is_exact && !digest.is_empty() && *digest != view.digest().to_bytes() {
-            self.report(name, "gives another state than its writer had");
-            self.is_exact = false;
+            if self.base_indexes.contains(&index) {
+                self.note_state_at_base(file, &view);
+            }
         }
         self.result.term =
             header.landmarks.iter().map(|one| one.term).fold(self.result.term, u64::max);
         self.result.end = Some(view);
+        self.source = Some(file);
+        self.compare_digest(segment);
         Ok(())
     }
 
+    /// Returns the file that gave the state, if it is only a guess that the segment continues it.
+    fn unlinked_source(&self, segment: &VerifiedSegment, view: &View) -> Option<File> {
+        let source = self.source?;
+        match self.certainty {
+            Certainty::Exact => {}
+            Certainty::Unproven => return Some(source),
+            Certainty::Guessed { .. } | Certainty::Inexact => return None,
+        }
+        let is_linked = if source.segment().is_some() {
+            segment.previous().is_some_and(|previous| self.verified.contains(&previous))
+        } else {
+            // A segment without a digest has the time of the segment before it.
+            segment.digest().is_none() && segment.header.clock_ms == view.clock().0
+        };
+        (!is_linked).then_some(source)
+    }
+
+    fn note_state_at_base(&mut self, segment: File, view: &View) {
+        let evidence = Evidence::State { segment, state: StateAt::of(view) };
+        if self.certainty != Certainty::Inexact {
+            self.unconfirmed.push(evidence);
+        }
+    }
+
+    /// Compares the state with that of the segment's writer, if both are at the same index.
+    fn compare_digest(&mut self, segment: &VerifiedSegment) {
+        let Some(digest) = segment.digest() else { return };
+        let Some(view) = &self.result.end else { return };
+        if view.applied_index() != segment.name.last {
+            return;
+        }
+        if view.digest().to_bytes() == digest {
+            if self.stop_awaits == Some(StopProof::Digest) {
+                self.mark_stop(true);
+            }
+            self.evidence.append(&mut self.unconfirmed);
+            self.set_certainty(Certainty::Exact);
+            return;
+        }
+        if let Certainty::Guessed { segment, earlier } = self.certainty {
+            self.evidence.push(Evidence::Conflict { segment, earlier });
+        }
+        if self.certainty != Certainty::Inexact {
+            self.result.report(segment.name, "gives another state than its writer had");
+        }
+        self.set_certainty(Certainty::Inexact);
+    }
+
+    /// Also gives up on all that waits for the next digest.
+    fn set_certainty(&mut self, certainty: Certainty) {
+        self.certainty = certainty;
+        self.unconfirmed.clear();
+        self.stop_awaits.take_if(|proof| *proof == StopProof::Digest);
+    }
+
     fn open_command(&self, entry: &LogEntry) -> Option<Command> {
-        let binding = [self.archive.cluster.bytes(), &entry.command_id[..]].concat();
+        let binding = [self.input.archive.cluster.bytes(), &entry.command_id[..]].concat();
         let plain =
-            self.keyring.decrypt_value(Purpose::LogPayload, &binding, &entry.sealed_command);
+            self.input.keyring.decrypt_value(Purpose::LogPayload, &binding, &entry.sealed_command);
         Command::decode(&plain.ok()?[..]).ok()
     }
 
@@ -281,13 +406,24 @@ impl<'a> Replay<'a> {
         apply(view, index, command)?;
         before.iter().for_each(|before| self.pass_released_records(before, view));
         // An operator may have corrected a clock that was ahead.
-        self.result.stop.take_if(|_| view.clock() <= self.until);
+        self.result.stop.take_if(|_| Some(view.clock()) <= self.input.until);
         Ok(())
     }
 
-    fn stop_if_past(&mut self, view: &View, next: UnixMillis) {
-        if view.clock() <= self.until && self.until < next {
-            self.result.stop = Some((view.clone(), self.result.findings.len()));
+    /// Keeps the state if it is the last one up to the requested time, and returns whether it is.
+    fn stop_if_past(&mut self, view: &View, next: UnixMillis) -> bool {
+        if !self.input.until.is_some_and(|until| (view.clock()..next).contains(&until)) {
+            return false;
+        }
+        self.result.stop = Some(Stop { view: view.clone(), is_complete: self.is_exact() });
+        let is_guessed = matches!(self.certainty, Certainty::Guessed { .. });
+        self.stop_awaits = is_guessed.then_some(StopProof::Digest);
+        true
+    }
+
+    fn mark_stop(&mut self, is_complete: bool) {
+        if let Some(stop) = &mut self.result.stop {
+            stop.is_complete = is_complete;
         }
     }
 
@@ -295,21 +431,6 @@ impl<'a> Replay<'a> {
         let is_released =
             |change: &&ChangeRecord| change.number <= after.audit().released_through();
         let released = before.audit().changes_after(0).take_while(is_released);
-        released.for_each(|change| (self.records)(before, change));
-    }
-}
-
-impl fmt::Display for File {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Base(name) => name.fmt(f),
-            Self::Segment(name) => name.fmt(f),
-        }
-    }
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.subject, self.problem)
+        released.for_each(|change| (self.input.records)(before, change));
     }
 }

@@ -1,7 +1,9 @@
-//! Finds the archive to restore in a directory or a bucket.
+//! Finds the archives in a directory or a bucket.
 
 use std::io;
 
+use keystead_state::IncarnationClaim;
+use keystead_state::proto::Ancestry;
 use keystead_storage::Storage;
 use keystead_types::Region;
 
@@ -21,7 +23,8 @@ pub async fn find_archives(
     if let Some(id) = ArchiveId::parse(&place.last_name().await?) {
         return Ok(vec![folder(String::new(), id)]);
     }
-    let (names, mut found) = (place.folders("").await?, Vec::new());
+    let names = place.folders_with_hidden("").await?;
+    let mut found = Vec::new();
     let is_archive = |names: &[String]| {
         ["bases", "segments"].iter().all(|it| names.iter().any(|name| name == it))
     };
@@ -30,7 +33,7 @@ pub async fn find_archives(
         if let Some(id) = ArchiveId::parse(&name) {
             found.push(folder(format!("{id}/"), id));
         } else if looks_below && name != "lost+found" {
-            let below = place.folders(&format!("{name}/")).await?;
+            let below = place.folders_with_hidden(&format!("{name}/")).await?;
             renamed = renamed.or_else(|| is_archive(&below).then(|| name.clone()));
             let ids = below.iter().filter_map(|name| ArchiveId::parse(name));
             found.extend(ids.map(|id| folder(format!("{name}/{id}/"), id)));
@@ -46,30 +49,32 @@ pub async fn find_archives(
     }
 }
 
-/// Chooses the archive that continues all others. The newest one is not enough: it may be that of a
-/// drill, or of a new and empty cluster.
-pub async fn choose_archive(folders: Vec<ArchiveFolder>) -> io::Result<Option<ArchiveReader>> {
+/// Returns the archive that `place` names, or the one in it that the cluster uses now.
+pub async fn find_archive(place: &Storage, region: &Region) -> io::Result<Option<ArchiveReader>> {
+    choose_archive(find_archives(place, region, true).await?).await
+}
+
+/// Chooses the archive that follows all others. The newest one is not enough: it may be that of a new
+/// and empty cluster.
+async fn choose_archive(folders: Vec<ArchiveFolder>) -> io::Result<Option<ArchiveReader>> {
     let mut archives = Vec::new();
     for folder in folders {
         archives.push(ArchiveReader::open(folder).await?);
     }
-    archives.retain(|archive| archive.segment_count() + archive.bases().len() > 0);
+    archives.retain(|archive| archive.claimed_end().is_some());
+    if archives.is_empty() {
+        return Ok(None);
+    }
+    // Of the copies of one archive, this prefers the one that reaches furthest.
     archives.sort_by_key(ArchiveReader::claimed_end);
-    let Some(last) = archives.last() else { return Ok(None) };
-    let is_continued = |other: &ArchiveReader| {
-        let ends = other.claimed_end().zip(last.bases().first().copied());
-        other.folder.id == last.folder.id
-            || (other.folder.id.cluster == last.folder.id.cluster
-                && ends
-                    .is_some_and(|((index, time), base)| index < base.index && time <= base.time))
-    };
-    if archives.iter().all(is_continued) {
-        // Of the copies of one archive, keep the one that reaches furthest.
-        archives.reverse();
-        archives.dedup_by_key(|archive| archive.folder.id.incarnation);
-        let mut last = archives.remove(0);
-        last.earlier = archives.into_iter().rev().collect();
-        return Ok(Some(last));
+    // An operator may have deleted the folders that were in the way.
+    if position_of_last(&archives).is_none()
+        && !archives.iter().all(ArchiveReader::is_wholly_hidden)
+    {
+        archives.retain(|archive| !archive.is_wholly_hidden());
+    }
+    if let Some(position) = position_of_last(&archives) {
+        return Ok(Some(archives.remove(position)));
     }
     let describe = |archive: &ArchiveReader| {
         let (index, time) = archive.claimed_end().unwrap_or_default();
@@ -77,8 +82,37 @@ pub async fn choose_archive(folders: Vec<ArchiveFolder>) -> io::Result<Option<Ar
         format!("{} (from {since} to {time}, log index {index})", archive.folder.location)
     };
     Err(io::Error::other(format!(
-        "it has archives of several clusters, or of incarnations that do not continue each other, as \
-         after a drill. Name one: {}",
+        "it has archives of several clusters, or of incarnations that do not continue each other. \
+         Name one: {}",
         Vec::from_iter(archives.iter().map(describe)).join(", ")
     )))
+}
+
+fn position_of_last(archives: &[ArchiveReader]) -> Option<usize> {
+    archives.iter().rposition(|last| {
+        archives.iter().all(|other| other.folder.id == last.folder.id || follows(last, other))
+    })
+}
+
+fn follows(later: &ArchiveReader, earlier: &ArchiveReader) -> bool {
+    if later.folder.id.cluster != earlier.folder.id.cluster {
+        return false;
+    }
+    if claim(later).succeeds(claim(earlier)) {
+        return true;
+    }
+    if claim(earlier).succeeds(claim(later)) {
+        return false;
+    }
+    // Without a recorded decision, one must begin after the other has ended, in the log and in time.
+    let Some((index, time)) = earlier.claimed_end() else { return false };
+    later.bases().first().is_some_and(|base| index < base.index && time <= base.time)
+}
+
+fn claim(archive: &ArchiveReader) -> IncarnationClaim<'_> {
+    static UNKNOWN: Ancestry = Ancestry { origins: Vec::new(), replaced: Vec::new() };
+    IncarnationClaim {
+        incarnation: archive.folder.id.incarnation,
+        ancestry: archive.claimed_ancestry().unwrap_or(&UNKNOWN),
+    }
 }
