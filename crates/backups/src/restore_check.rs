@@ -14,7 +14,7 @@ use keystead_crypto::seal::{self, Seal, SealError};
 use keystead_lifecycle::backup::proto::{Sample, Samples};
 use keystead_lifecycle::backup::{Backup, BackupError};
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
-use keystead_lifecycle::recovery::{RecoveryError, RecoverySource};
+use keystead_lifecycle::recovery::{Beginning, RecoveryError, RecoverySource};
 use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_raft::Member;
 use keystead_region::error::RegionError;
@@ -23,7 +23,8 @@ use keystead_state::{Key, Material, View};
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use prost::Message;
 
-use crate::archive::ArchiveReader;
+use crate::archive::{ArchiveReader, ArchiveTestError, SegmentName};
+pub use crate::test_outcome::TestOutcome;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TestRestoreError {
@@ -41,6 +42,23 @@ pub enum TestRestoreError {
     Io(#[from] io::Error),
     #[error("the restored key {0} differs from the original")]
     KeyMismatch(KeyId),
+    #[error("the test restore failed: {0}")]
+    Archive(#[from] ArchiveTestError),
+}
+
+impl TestRestoreError {
+    pub fn outcome(&self) -> TestOutcome {
+        match self {
+            Self::Backup(error) | Self::Recovery(RecoveryError::Backup(error)) => match error {
+                BackupError::NotABackup | BackupError::Damaged(_) => TestOutcome::Damaged,
+                _ => TestOutcome::Failed,
+            },
+            Self::KeyMismatch(_) | Self::Archive(ArchiveTestError::Damaged(_)) => {
+                TestOutcome::Damaged
+            }
+            _ => TestOutcome::Failed,
+        }
+    }
 }
 
 /// Encodes a sample of one key of each key spec, from the key's newest material. A sample is a
@@ -93,18 +111,25 @@ pub fn restore_and_verify<'a>(
 }
 
 /// Like [`restore_and_verify`], for an archive from its last base but one. The digests in its segments
-/// show that the keys are the original ones.
+/// show that the keys are the original ones. [`ArchiveReader::restore_recent`] explains `own_end`.
 pub fn restore_archive_and_verify<'a>(
     archive: ArchiveReader,
+    own_end: Option<SegmentName>,
     scratch: &'a Path,
     seals: &'a AutomaticSeals,
 ) -> BoxFuture<'a, Result<usize, TestRestoreError>> {
     Box::pin(async move {
-        let roots = archive.wrapped_root_keys().await?.concat();
+        let mut roots = archive.wrapped_root_keys_at(own_end).await?;
+        if roots.is_empty() {
+            roots = archive.wrapped_root_keys().await?.concat();
+        }
+        if roots.is_empty() {
+            return Err(ArchiveTestError::Damaged("none of its files can be read".into()).into());
+        }
         let seals = seals.open_available(&roots)?;
         let root = seal::unseal(&seals, &roots, archive.folder.id.cluster)?;
         let keyring = Keyring::new(&root).map_err(RecoveryError::from)?;
-        let (view, term) = archive.restore_recent(&keyring).await?;
+        let (view, term) = archive.restore_recent(&keyring, own_end).await?;
         let source = RecoverySource::from_archive(view, term, &keyring)?;
         start_and_verify(source, None, scratch, &seals).await
     })
@@ -118,7 +143,7 @@ async fn start_and_verify(
     seals: &[Seal],
 ) -> Result<usize, TestRestoreError> {
     let region = source.view().region().ok_or(RecoveryError::NoState)?.clone();
-    source.recover_into(scratch, Member::default(), seals, None)?;
+    source.recover_into(scratch, Member::default(), seals, Beginning::default())?;
     let place = DataLocation::Folder(scratch.to_owned());
     let server = NodeSetup::single_node(&region, &place, seals).open().await?;
     let verify = || {

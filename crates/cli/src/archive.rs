@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow};
-use keystead_backups::archive::{ArchiveReader, ReadOptions, Restored};
-use keystead_backups::backup_search::find_archive;
+use anyhow::{Context, Result, anyhow, ensure};
+use keystead_backups::archive::{
+    ArchiveFolder, ArchiveId, ArchiveReader, ReadOptions, Restored, drop_superseded, find_archive,
+};
 use keystead_backups::destination::CopyDestination;
 use keystead_config::Config;
 use keystead_crypto::keyring::Keyring;
@@ -18,7 +19,8 @@ pub struct OpenedArchive {
     /// The state at the end of the archive.
     pub end: View,
     pub restored: Restored,
-    pub keyring: Keyring,
+    /// Where each history ends that has changes which this one lacks.
+    pub other_histories: Vec<String>,
     pub seal: Seal,
 }
 
@@ -34,25 +36,48 @@ pub fn is_place(path: &Path) -> bool {
 }
 
 pub async fn find(config: &Config, path: &Path) -> Result<ArchiveReader> {
-    let found = find_archive(&parse_place(config, path)?, &config.region).await;
+    let found = find_archive(parse_place(config, path)?.storage(), &config.region).await;
     let found = found.with_context(|| format!("read {}", path.display()))?;
     found.with_context(|| format!("{} has no archive of {}", path.display(), config.region))
+}
+
+/// Like [`find`], but without hidden files. If `path` names the archive, no versions are listed.
+pub async fn find_visible(config: &Config, path: &Path) -> Result<ArchiveReader> {
+    let storage = parse_place(config, path)?.storage().clone();
+    let context = || format!("read {}", path.display());
+    let folder = match ArchiveId::parse(&storage.last_name().await.with_context(context)?) {
+        Some(id) => ArchiveFolder::new(storage, String::new(), id),
+        None => find(config, path).await?.folder,
+    };
+    ArchiveReader::open_visible(folder).await.with_context(context)
 }
 
 /// Reads an archive, and tells the operator what it covers and what is wrong with it.
 pub async fn read(
     archive: &ArchiveReader,
-    (config, secrets): (&Config, &SecretArguments),
-    options: ReadOptions<'_>,
+    config: &Config,
+    secrets: &SecretArguments,
 ) -> Result<OpenedArchive> {
     let location = escape_controls(&archive.folder.location);
     eprint_line(&format!("Reading the archive {location}."));
     let (seal, keyring) = open_root_key(archive, config, secrets).await?;
-    let restored = archive.restore(&keyring, options).await;
-    let mut restored = restored.with_context(|| format!("read {location}"))?;
+    let histories = archive.read_histories(&keyring, ReadOptions::default()).await;
+    let mut histories = histories.with_context(|| format!("read {location}"))?;
+    print_notes(archive);
+    drop_superseded(&mut histories);
+    // A history with a state goes before a longer one whose bases are gone.
+    histories.sort_by_key(|history| history.replayed.end.is_none());
+    let mut restored = histories.remove(0);
+    let other_histories = Vec::from_iter(histories.iter().map(describe_history));
+    for other in &other_histories {
+        eprint_line(&format!("It also has another history of this cluster, which {other}."));
+    }
     let replayed = &mut restored.replayed;
     for finding in &replayed.findings {
         eprint_line(&format!("damage: {}", escape_controls(&finding.to_string())));
+    }
+    if replayed.end.is_none() {
+        ensure_no_seal_needed(&replayed.needed_seals)?;
     }
     let end = replayed.end.take().context(
         "the archive has no base that can be read; `backup restore --base` takes a backup as one",
@@ -74,7 +99,28 @@ pub async fn read(
         replayed.begins_at,
         end.clock()
     ));
-    Ok(OpenedArchive { end, restored, keyring, seal })
+    Ok(OpenedArchive { end, restored, other_histories, seal })
+}
+
+pub fn ensure_no_seal_needed(needed_seals: &[String]) -> Result<()> {
+    ensure!(
+        needed_seals.is_empty(),
+        "the end of the archive needs a seal from after `root rotate`. Give one of these: {}",
+        escape_controls(&needed_seals.join(", "))
+    );
+    Ok(())
+}
+
+fn describe_history(history: &Restored) -> String {
+    let Some(end) = &history.replayed.end else { return "has no base that can be read".into() };
+    let state = if history.replayed.is_complete { "complete" } else { "incomplete" };
+    format!("reaches to {} (log index {}) and is {state}", end.clock(), end.applied_index())
+}
+
+fn print_notes(archive: &ArchiveReader) {
+    for note in archive.notes() {
+        eprint_line(&escape_controls(&note));
+    }
 }
 
 /// Tries the newest seals first. An earlier one opens the archive up to the next `root rotate`.
@@ -93,6 +139,7 @@ async fn open_root_key(
             Err(error) => _ = first_error.get_or_insert(error),
         }
     }
+    print_notes(archive);
     Err(first_error
         .unwrap_or_else(|| anyhow!("no file of the archive can be read; name a backup file")))
 }

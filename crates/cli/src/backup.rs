@@ -10,8 +10,8 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
-use keystead_backups::archive::{DAMAGED, ReadOptions};
-use keystead_backups::restore_check;
+use keystead_backups::archive::SegmentName;
+use keystead_backups::restore_check::{self, TestOutcome, TestRestoreError};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::backup::Backup;
@@ -21,9 +21,9 @@ use keystead_types::lower_hex;
 use serde_json::{Value, json};
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
+use crate::new_incarnation::RootKeyArguments;
 use crate::output::print_section;
 use crate::output::{self, OutputFormat, print_line};
-use crate::recovery::RootKeyArguments;
 use crate::report::{REINTERPRETED_COLUMNS, REINTERPRETED_HEADING, reinterpreted_row};
 use crate::restore::{self, RestoreArguments};
 use crate::secret::eprint_line;
@@ -74,13 +74,7 @@ pub enum BackupCommand {
     CheckPolicies(ReadBackupArguments),
     /// Test a backup by restoring it to a temporary directory; nodes do this with scheduled backups
     /// automatically.
-    Rehearse {
-        #[command(flatten)]
-        config: ConfigArguments,
-        /// Backup file, or the directory or prefix of an archive.
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-    },
+    Rehearse(RehearseArguments),
     /// Restore an archive or a backup into an empty data directory.
     Restore(RestoreArguments),
     /// Note that a restore drill has passed, for `keystead report`.
@@ -100,6 +94,26 @@ pub struct ReadBackupArguments {
     output: OutputFormat,
 }
 
+/// Arguments of `keystead backup rehearse`.
+#[derive(Args)]
+pub struct RehearseArguments {
+    #[command(flatten)]
+    config: ConfigArguments,
+    /// Backup file, or the directory or prefix of an archive.
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Test the archive's history that ends with this segment, and not the longest one.
+    #[arg(long, value_name = "SEGMENT", value_parser = parse_segment)]
+    through: Option<SegmentName>,
+    /// Output format. In JSON, `Outcome` is `passed`, `damaged` or `failed`.
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
+    output: OutputFormat,
+}
+
+fn parse_segment(path: &str) -> Result<SegmentName> {
+    SegmentName::parse(path).context("expected a path in the archive: segments/GROUP/NAME.segment")
+}
+
 pub async fn run(command: BackupCommand) -> Result<()> {
     match command {
         BackupCommand::Create { region, file, local } => create(&region, &file, local).await,
@@ -113,7 +127,7 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
         BackupCommand::Restore(arguments) => restore::run(&arguments).await,
         BackupCommand::Schedule(arguments) => backup_status::show(arguments).await,
-        BackupCommand::Rehearse { config, file } => run_test_restore(&config, &file).await,
+        BackupCommand::Rehearse(arguments) => rehearse(&arguments).await,
         BackupCommand::RecordDrill(region) => record_drill(&region).await,
     }
 }
@@ -184,11 +198,36 @@ async fn write_parts(
     Ok(bytes)
 }
 
-async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()> {
-    let config = arguments.harden_and_load()?;
-    let archive = match archive::is_place(path) {
-        true => Some(archive::find(&config, path).await?),
-        false => None,
+async fn rehearse(arguments: &RehearseArguments) -> Result<()> {
+    let used = run_test_restore(arguments).await;
+    if arguments.output == OutputFormat::Json {
+        let outcome = match &used {
+            Ok(_) => TestOutcome::Passed,
+            Err(error) => {
+                error.downcast_ref().map_or(TestOutcome::Failed, TestRestoreError::outcome)
+            }
+        };
+        output::print_object(true, &outcome.to_report())?;
+        return used.map(drop);
+    }
+    let path = arguments.file.display();
+    match used? {
+        0 => print_line(&format!("{path} can be restored.")),
+        used => {
+            print_line(&format!("{path} can be restored: {used} keys of different types work."))
+        }
+    }
+}
+
+/// Returns the number of keys that were used.
+async fn run_test_restore(arguments: &RehearseArguments) -> Result<usize> {
+    let config = arguments.config.harden_and_load()?;
+    let path = &arguments.file;
+    let archive = if archive::is_place(path) {
+        Some(archive::find_visible(&config, path).await?)
+    } else {
+        ensure!(arguments.through.is_none(), "--through needs an archive");
+        None
     };
     let scratch = match &archive {
         // Members may share the folder, and each tests several places at once.
@@ -213,18 +252,18 @@ async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()
     let samples = path.with_extension("samples");
     let used = match archive {
         Some(archive) => {
-            restore_check::restore_archive_and_verify(archive, &scratch, &config.seals).await
+            restore_check::restore_archive_and_verify(
+                archive,
+                arguments.through,
+                &scratch,
+                &config.seals,
+            )
+            .await
         }
         None => restore_check::restore_and_verify(path, &samples, &scratch, &config.seals).await,
     };
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
-    match used? {
-        0 => print_line(&format!("{} can be restored.", path.display())),
-        used => print_line(&format!(
-            "{} can be restored: {used} keys of different types work.",
-            path.display()
-        )),
-    }
+    Ok(used?)
 }
 
 fn open_backup(path: &Path) -> Result<Backup<BufReader<File>>> {
@@ -254,7 +293,7 @@ async fn verify_archive(arguments: &ReadBackupArguments) -> Result<()> {
     let RootKeyArguments { config, secrets } = &arguments.root_key_args;
     let config = config.harden_and_load()?;
     let archive = archive::find(&config, &arguments.file).await?;
-    let opened = archive::read(&archive, (&config, secrets), ReadOptions::default()).await?;
+    let opened = archive::read(&archive, &config, secrets).await?;
     let (mut facts, replayed) = (describe(&opened.end, &opened.seal), opened.restored.replayed);
     let gaps = replayed.gaps.iter().map(|(from, to)| format!("{from} to {to}"));
     facts["Archive"] = json!(archive.folder.location);
@@ -263,8 +302,17 @@ async fn verify_archive(arguments: &ReadBackupArguments) -> Result<()> {
     facts["Segments"] = json!(archive.segment_count());
     facts["Gaps"] = gaps.collect();
     facts["Damage"] = replayed.findings.iter().map(ToString::to_string).collect();
+    facts["Complete"] = json!(replayed.is_complete);
+    facts["NeededSeals"] = json!(replayed.needed_seals);
+    facts["OtherHistories"] = json!(opened.other_histories);
+    facts["Notes"] = json!(archive.notes());
     output::print_object(arguments.output == OutputFormat::Json, &facts)?;
-    ensure!(replayed.findings.is_empty(), DAMAGED);
+    archive::ensure_no_seal_needed(&replayed.needed_seals)?;
+    ensure!(replayed.findings.is_empty(), "the archive is damaged");
+    ensure!(
+        opened.other_histories.is_empty(),
+        "the archive has several histories; `keystead recover --plan` compares them"
+    );
     Ok(())
 }
 
