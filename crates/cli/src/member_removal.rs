@@ -7,6 +7,7 @@ use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_admin_api::proto;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_audit_client::ask;
+use keystead_state::TRAILS_VERSION;
 
 use crate::arguments::NodeArguments;
 use crate::audit::source::Source;
@@ -86,19 +87,14 @@ async fn take_step(trail: &mut Source, member: &str, step: HandOverStep) -> Hand
         (Request::HandOver { member: member.to_owned(), step }, u64::MAX, 0);
     let mut failures = 0;
     loop {
-        let answer = ask(trail, &request).await.unwrap_or_else(|error| {
-            let is_too_old = error.to_string().contains("unknown variant");
-            let cause = if is_too_old {
-                "that needs version 0.4.0".to_owned()
-            } else {
-                format!("{error:#}")
-            };
-            HandedOver {
-                failure: Some(cause),
+        let answer = match ask(trail, &request).await {
+            Ok(answer) => answer,
+            Err(error) => HandedOver {
+                failure: Some(explain_failure(trail, &error).await),
                 at_risk: Some("its records".to_owned()),
                 ..HandedOver::default()
-            }
-        });
+            },
+        };
         failures += usize::from(answer.failure.is_some());
         if answer.failure.is_some() && !answer.is_unknown && failures < ATTEMPTS {
             tokio::time::sleep(RETRY_DELAY).await;
@@ -122,4 +118,16 @@ async fn take_step(trail: &mut Source, member: &str, step: HandOverStep) -> Hand
             ));
         }
     }
+}
+
+/// A node before version 0.4.0 cannot parse the request, so its own error does not name the cause.
+async fn explain_failure(trail: &mut Source, error: &anyhow::Error) -> String {
+    if matches!(error.downcast_ref(), Some(AdminClientError::Refused(_)))
+        && let Source::Operator(client, _) = trail
+        && let Ok(status) = client.status().await
+        && status.regions.iter().any(|region| region.cluster_version < TRAILS_VERSION)
+    {
+        return "that needs version 0.4.0 on all members".to_owned();
+    }
+    format!("{error:#}")
 }
