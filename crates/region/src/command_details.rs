@@ -3,7 +3,7 @@
 use keystead_audit::Parameters;
 use keystead_state::proto::SealedRootRecord;
 use keystead_state::proto::command::Operation;
-use keystead_types::{KeyId, NodeId, UnixMillis};
+use keystead_types::{Incarnation, KeyId, NodeId, UnixMillis};
 
 /// Returns the name of the event for a command that a node proposes on its own. What happens to
 /// keys is found by `apply`, and bookkeeping has no event.
@@ -39,6 +39,16 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
             let key = op.key.as_ref()?;
             let id = KeyId::new(key.id.as_slice().try_into().ok()?, key.multi_region);
             details.text_if_any("keyId", &id.to_string())
+        }
+        Operation::ChooseHistory(op) => {
+            let replaced = op.replaced.iter().map(|one| Incarnation(one.incarnation).to_string());
+            let abandoned = op
+                .abandoned
+                .iter()
+                .map(|one| format!("{:016x}:{}-{}", one.id, one.first_change, one.last_change));
+            details
+                .text_list("replacedIncarnations", &Vec::from_iter(replaced))
+                .text_list("abandonedTenures", &Vec::from_iter(abandoned))
         }
         Operation::SetStrictArchive(op) => details
             .text_if_any("nodeId", &NodeId(op.node_id).to_string())

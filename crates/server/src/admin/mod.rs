@@ -14,6 +14,7 @@ mod declared_state;
 mod errors;
 mod fail_over;
 mod handlers;
+mod history_choice;
 mod listener;
 mod members;
 mod operator_tls;

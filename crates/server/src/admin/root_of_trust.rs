@@ -19,6 +19,7 @@ use keystead_lifecycle::seals::{
 };
 use keystead_lifecycle::{backup, rewrap};
 use keystead_region::region::RegionServer;
+use keystead_types::Incarnation;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
@@ -26,7 +27,7 @@ use zeroize::Zeroizing;
 use super::audited::describe_result;
 use super::errors::{change_failed, seal_change_failed};
 use super::service::AdminService;
-use super::{backup_status, break_glass, salvage};
+use super::{backup_status, break_glass, history_choice, salvage};
 use crate::served_region::ServedRegion;
 
 /// How long a call tries to open the seals if it needs the result only to add warnings.
@@ -323,6 +324,20 @@ impl RootOfTrust for AdminService {
         let call = self.call(&request, "SalvageKey", &input.region).with("source", &input.source);
         call.change(async {
             salvage::add_key(self.region(&input.region)?, &input.sealed_key).await
+        })
+        .await
+    }
+
+    async fn choose_history(
+        &self,
+        request: Request<proto::ChooseHistoryRequest>,
+    ) -> Result<Response<proto::ChooseHistoryResponse>, Status> {
+        let input = request.get_ref();
+        let chosen = Incarnation(input.incarnation);
+        let call = self.call(&request, "ChooseHistory", &input.region).with("incarnation", chosen);
+        call.change(async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            history_choice::record(&region, &view, chosen, &input.choice).await
         })
         .await
     }
