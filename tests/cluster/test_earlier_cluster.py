@@ -39,7 +39,7 @@ def assert_refused(cluster, files):
     launch_until(cluster, REFUSED)
     assert all(why in node.output() for node in cluster.nodes), cluster.last_words()
     done = cluster.nodes[0].run("cluster", "create")
-    assert done.returncode == 1 and why in done.stderr and "backup restore" in done.stderr
+    assert done.returncode == 1 and why in done.stderr and "keystead recover" in done.stderr
     assert not any(node.is_ready for node in cluster.nodes)
     cluster.nodes[0].done("cluster", "create", "--ignore-earlier-cluster")
     cluster.settle()
@@ -105,3 +105,16 @@ def test_a_silent_bucket_delays_creation_but_not_joining():
 
         assert UNREADABLE in start_with_bucket(cluster.nodes[1])
         assert UNREADABLE not in start_with_bucket(cluster.add(3))
+
+
+def test_a_node_without_seeds_is_sent_to_recover():
+    with unformed({}, size=1) as cluster:
+        [node] = cluster.nodes
+        left = cluster.folder / "left"
+        left.mkdir()
+        node.own |= {"backup": {"folder": str(left)}, "cluster": {"seeds": []}}
+        (cluster.folder / "join.secret").write_text(secrets.token_hex(16))
+        assert "cluster init" in node.configure().run("server").stderr
+        (left / f"2026-01-05T030000.000Z-{REGION}.backup").touch()
+        advice = node.run("server").stderr
+        assert "keystead recover" in advice and "cluster init" not in advice

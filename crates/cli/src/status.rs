@@ -1,7 +1,7 @@
 //! `keystead status`: shows the state of a node and its Regions.
 
 use anyhow::Result;
-use keystead_admin_api::proto::{RegionStatus, Role, StatusResponse};
+use keystead_admin_api::proto::{ForkCause, OriginCause, RegionStatus, Role, StatusResponse};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -100,6 +100,8 @@ fn status_fields(
         Role::Stopping => "stopping",
     };
     let snapshot = region.snapshot.as_ref();
+    let origin = region.origin.as_ref();
+    let parent_clock = origin.map(|origin| UnixMillis(origin.parent_time_ms).to_string());
     [
         ("ClusterId", "Cluster", json!(region.cluster_id)),
         (
@@ -107,6 +109,10 @@ fn status_fields(
             "Incarnation",
             json!(Some(&region.incarnation).filter(|id| !id.is_empty())),
         ),
+        ("OriginCause", "Began by", json!(origin.map(|origin| origin_cause_name(origin.cause())))),
+        ("ParentIncarnation", "Parent", json!(origin.map(|origin| &origin.parent))),
+        ("ParentIndex", "Parent's last entry", json!(origin.map(|origin| origin.parent_index))),
+        ("ParentClock", "Parent's clock", json!(parent_clock)),
         ("OtherIncarnations", "Other incarnations", json!(region.other_incarnations)),
         ("NodeId", "Node", json!(region.node_id)),
         ("Role", "Role", json!(role)),
@@ -121,6 +127,8 @@ fn status_fields(
         ("ComparedIndex", "Compared at", json!(region.compared)),
         ("DivergedIndex", "Diverged at", json!(region.diverged)),
         ("ForkWitness", "Fork shown by", json!(region.forked)),
+        ("ForkCause", "Cause of the fork", json!(fork_cause_name(region.fork_cause()))),
+        ("Successor", "Replaced by", json!(region.successor)),
         ("Accounts", "Accounts", json!(region.accounts)),
         ("Keys", "Keys", json!(region.keys)),
         ("ClusterVersion", "Cluster version", json!(region.cluster_version)),
@@ -131,6 +139,26 @@ fn status_fields(
         ("Failure", "Failure", json!(region.failure)),
     ]
     .into_iter()
+}
+
+/// Nodes before version 0.5.0 report a fork without its cause.
+fn fork_cause_name(cause: ForkCause) -> Option<&'static str> {
+    match cause {
+        ForkCause::Unspecified => None,
+        ForkCause::Members => Some("Members"),
+        ForkCause::Archive => Some("Archive"),
+        ForkCause::Successor => Some("Successor"),
+    }
+}
+
+fn origin_cause_name(cause: OriginCause) -> &'static str {
+    match cause {
+        OriginCause::Unspecified => "Unknown",
+        OriginCause::Recovery => "Recovery",
+        OriginCause::Restore => "Restore",
+        OriginCause::EarlierTime => "EarlierTime",
+        OriginCause::Drill => "Drill",
+    }
 }
 
 #[cfg(test)]

@@ -190,6 +190,14 @@ impl Keyring {
         }
     }
 
+    /// Returns a copy that can switch to the same next root keys, without changing this keyring.
+    pub fn duplicate(&self) -> Result<Self, CryptoError> {
+        let rotation = self.rotation();
+        let copy = self.copy_up_to_root_epoch(u32::MAX).with_seals(&rotation.seals)?;
+        copy.rotation().pending_root_keys.clone_from(&rotation.pending_root_keys);
+        Ok(copy)
+    }
+
     /// Wraps `root` with each open seal that also wrapped an entry of `current`. Skips passphrases
     /// and shares: a rotation replaces them, so that the old ones cannot unwrap the new root key.
     pub fn wrap_with_open_seals(

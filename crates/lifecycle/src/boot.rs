@@ -18,7 +18,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
-use crate::diverged_state::DivergedStateArchive;
+use crate::diverged_state::DivergedStateFiles;
 
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
@@ -189,8 +189,8 @@ async fn start(
     options.timings = timings;
     options.disk_guard = disk;
     if let DataLocation::Folder(folder) = place {
-        options.archive =
-            Some(Arc::new(DivergedStateArchive::new(folder.clone(), keyring.clone())));
+        options.diverged_states =
+            Some(Arc::new(DivergedStateFiles::new(folder.clone(), keyring.clone())));
     }
     #[cfg(feature = "test-clock")]
     apply_test_overrides(&mut options);

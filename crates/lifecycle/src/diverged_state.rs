@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use keystead_crypto::keyring::Keyring;
-use keystead_raft::traits::Archive;
+use keystead_raft::traits::DivergedStateStore;
 use keystead_state::View;
 
 use crate::backup;
@@ -15,19 +15,19 @@ use crate::backup;
 pub(crate) const FILE_PREFIX: &str = "diverged-";
 
 #[derive(Debug)]
-pub(crate) struct DivergedStateArchive {
+pub(crate) struct DivergedStateFiles {
     /// The data directory. The mutex is held while a backup is written.
     data_dir: Mutex<PathBuf>,
     keyring: Arc<Keyring>,
 }
 
-impl DivergedStateArchive {
+impl DivergedStateFiles {
     pub(crate) fn new(folder: PathBuf, keyring: Arc<Keyring>) -> Self {
         Self { data_dir: Mutex::new(folder), keyring }
     }
 }
 
-impl Archive for DivergedStateArchive {
+impl DivergedStateStore for DivergedStateFiles {
     fn save(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf> {
         let folder = self.data_dir.lock().unwrap_or_else(PoisonError::into_inner);
         let path = folder.join(format!("{FILE_PREFIX}{name}.backup"));

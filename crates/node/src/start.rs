@@ -12,6 +12,7 @@ use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, Member
 use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, keep_seals_open};
 use keystead_net::listener::Listener;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
+use keystead_raft::RECOVERY_ADVICE;
 use keystead_raft::peer::{GrpcTransport, LastAddresses, PeerListener};
 use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
@@ -77,6 +78,12 @@ impl<'a> StartingNode<'a> {
         let Some(ticket) =
             self.join_credential.as_ref().filter(|_| !config.cluster.seeds.is_empty())
         else {
+            if let Some(found) = earlier_cluster::find(config, self.audit.clone()).await {
+                bail!(
+                    "the data directory is empty, but an earlier cluster has left {found}. \
+                    {RECOVERY_ADVICE}"
+                );
+            }
             bail!(
                 "the data directory is empty; run `keystead cluster init` to create a cluster, or \
                 `keystead cluster join` to join one"
@@ -192,9 +199,8 @@ impl<'a> StartingNode<'a> {
                     region_listener,
                 });
             };
-            let audit = config.cluster.may_unseal_members.then_some(audit);
-            let host =
-                MemberJoinHandler::new(region.clone(), config.name.clone()).with_unsealing(audit);
+            let host = MemberJoinHandler::new(region.clone(), config.name.clone(), audit)
+                .with_unsealing(config.cluster.may_unseal_members);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
             let serving = listener.serve(

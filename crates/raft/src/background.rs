@@ -51,6 +51,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(run_rollback_detection(Arc::clone(core))),
         tokio::spawn(compare_states(Arc::clone(core))),
         tokio::spawn(compare_histories(Arc::clone(core))),
+        tokio::spawn(Arc::clone(core).keep_service_record()),
     ]
 }
 

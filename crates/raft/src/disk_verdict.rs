@@ -3,8 +3,10 @@
 
 use std::{fmt, io};
 
+use keystead_types::Incarnation;
 use prost::{Message, Oneof};
 
+use crate::advice::RECOVERY_ADVICE;
 use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Column, Store};
 
@@ -28,7 +30,7 @@ pub struct RolledBack {
     pub present: u64,
 }
 
-/// Members have committed different entries at the same log index.
+/// The cluster has another history besides that of this node.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Fork {
     /// The name of the member whose answer showed that, or the location of an archive.
@@ -36,11 +38,32 @@ pub struct Fork {
     pub witness: String,
     #[prost(bool, tag = "2")]
     pub is_archive: bool,
+    /// The incarnation that has replaced this one, as the archive shows.
+    #[prost(fixed64, optional, tag = "3")]
+    pub successor: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForkCause {
+    /// Members have committed different entries at the same log index.
+    Members,
+    /// The archive has changes that the cluster lacks.
+    Archive,
+    /// Another incarnation has replaced this one.
+    Successor,
 }
 
 impl Fork {
     pub(crate) fn shown_by(member: String) -> Self {
-        Self { witness: member, is_archive: false }
+        Self { witness: member, is_archive: false, successor: None }
+    }
+
+    pub fn cause(&self) -> ForkCause {
+        match self.successor {
+            Some(_) => ForkCause::Successor,
+            None if self.is_archive => ForkCause::Archive,
+            None => ForkCause::Members,
+        }
     }
 }
 
@@ -67,9 +90,7 @@ impl RolledBack {
         let Self { acknowledged, present } = self;
         format!(
             "it had acknowledged the log up to entry {acknowledged}, but has it only up to \
-             {present}. If a majority of the members is intact, move the data directory aside to \
-             let the node join again; otherwise run `keystead cluster recover` on an intact member. \
-             Keep the directory until `keystead cluster salvage` finds nothing in it"
+             {present}. {RECOVERY_ADVICE}"
         )
     }
 }
@@ -82,26 +103,24 @@ impl fmt::Display for RolledBack {
 
 impl fmt::Display for Fork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_archive {
-            return write!(
+        let witness = &self.witness;
+        match self.successor.map(Incarnation) {
+            Some(successor) => write!(
                 f,
-                "this cluster was rolled back: its archive in {} has changes that it lacks. Stop \
-                 all members, move their data directories aside, and run `keystead backup restore` \
-                 with the place that reaches furthest, as `keystead backup verify` shows. \
-                 Keep the directories until `keystead cluster salvage` finds \
-                 nothing in them",
-                self.witness
-            );
+                "this cluster was replaced: the archive in {witness} shows that incarnation \
+                 {successor} has taken its place"
+            )?,
+            None if self.is_archive => write!(
+                f,
+                "this cluster was rolled back: its archive in {witness} has changes that it lacks"
+            )?,
+            None => write!(
+                f,
+                "disks of this cluster were rolled back, and its members now have different \
+                 histories, as {witness} has shown"
+            )?,
         }
-        write!(
-            f,
-            "disks of this cluster were rolled back, and its members now have different histories, \
-             as {} has shown. Keep every data directory, stop all members, and run `keystead \
-             cluster recover --choose-this-state` on the one whose history shall go on. `keystead \
-             cluster salvage` then adds the keys of the others. But if a member says that the archive \
-             is ahead, follow its advice",
-            self.witness
-        )
+        write!(f, ". {RECOVERY_ADVICE}")
     }
 }
 

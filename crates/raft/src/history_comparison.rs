@@ -19,7 +19,8 @@ use crate::disk_verdict::{DiskVerdict, Fork};
 use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::node_core::Core;
-use crate::requests::HistoryReport;
+use crate::requests::{HistoryReport, ServiceReport};
+use crate::service_record::START_PERIOD;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer};
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
 
@@ -41,8 +42,16 @@ impl Core {
             (state.server_state == ServerState::Leader).then_some((*state.vote_ref(), last_index))
         });
         let leadership = leadership.await.map_err(|error| NoAnswer(error.to_string()))?;
-        let (has_forked, cannot_call_leader) = (self.has_forked(), self.cannot_call_leader());
-        Ok(HistoryReport { landmarks, leadership, has_forked, cannot_call_leader })
+        Ok(HistoryReport {
+            landmarks,
+            leadership,
+            has_forked: self.has_forked(),
+            archive_fork: self.rollback_guard.fork().filter(|fork| fork.is_archive).cloned(),
+            cannot_call_leader: self.cannot_call_leader(),
+            service: self
+                .service_duration()
+                .map_or(ServiceReport::NotServing, ServiceReport::ServingFor),
+        })
     }
 
     pub(crate) async fn compare_histories_forever(&self) {
@@ -112,7 +121,14 @@ impl Core {
             report.leadership.zip(applied).is_some_and(|(leader, applied)| {
                 is_at_least(&leader.0, vote) && leader.1 < applied.log_id.index
             });
-        if report.has_forked
+        if let ServiceReport::ServingFor(duration) = report.service {
+            self.service_record().note_service_of_member(duration, self.clock.boottime());
+        }
+        if let Some(fork) = &report.archive_fork {
+            self.follow_archive_verdict(fork).await;
+        }
+        let knows_other_history = report.has_forked && report.archive_fork.is_none();
+        if knows_other_history
             || leads_without_entry
             || self.contradicts(&report.landmarks).await
             || self.leads_without(report.landmarks.last()).await
@@ -121,6 +137,14 @@ impl Core {
             self.leave_consensus(Fork::shown_by(witness)).await;
         }
         Some(report)
+    }
+
+    /// Stops for the same cause as a member that an archive has stopped, unless the cluster has been
+    /// serving. The member may have been cut off when it asked about that.
+    async fn follow_archive_verdict(&self, fork: &Fork) {
+        if !self.has_forked() && !self.has_been_serving_for(START_PERIOD).await {
+            self.leave_consensus(fork.clone()).await;
+        }
     }
 
     /// Whether a majority still follows this node, although it lacks an entry that a member has
@@ -211,7 +235,7 @@ impl Core {
     async fn report_fork(&self, fork: &Fork) {
         self.raft.runtime_config().heartbeat(false);
         tracing::error!(reason = %fork, "this node serves no requests");
-        if let Err(error) = self.archive_state().await {
+        if let Err(error) = self.save_diverged_state().await {
             tracing::warn!(%error, "cannot keep a copy of this node's state");
         }
     }

@@ -146,7 +146,7 @@ impl Inbox {
     /// Installs a complete snapshot.
     ///
     /// # Errors
-    /// The node has stopped, has another history, or cannot archive its diverged state.
+    /// The node has stopped, has another history, or cannot save its diverged state.
     pub async fn install_snapshot(
         &self,
         vote: Vote,
@@ -155,7 +155,7 @@ impl Inbox {
         self.0.rollback_guard.ensure_verified()?;
         self.0.admit_snapshot(&vote, &snapshot.meta).await?;
         if self.0.divergence.has_diverged() {
-            self.0.archive_state().await?;
+            self.0.save_diverged_state().await?;
         }
         let installed = self.0.raft.install_full_snapshot(vote, snapshot).await;
         installed.map_err(|error| NoAnswer(error.to_string()))

@@ -10,6 +10,7 @@
 //! and the disk through the traits in [`traits`].
 #![forbid(unsafe_code)]
 
+mod advice;
 mod background;
 mod barrier;
 mod blocking;
@@ -67,12 +68,15 @@ mod root_key_rotation;
 mod rounds;
 #[cfg(feature = "testkit")]
 mod runtime;
+mod service_record;
+mod serving;
 mod snapshot_data;
 mod state_comparison;
 mod status;
 #[cfg(test)]
 mod storage_suite;
 mod store;
+mod stored_state;
 mod time;
 mod timings;
 pub mod traits;
@@ -80,9 +84,10 @@ mod types;
 mod unreachable_leader;
 mod witness;
 
+pub use advice::RECOVERY_ADVICE;
 pub use committed_log::CommittedEntry;
 pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
-pub use disk_verdict::{DiskVerdict, Fork, RolledBack};
+pub use disk_verdict::{DiskVerdict, Fork, ForkCause, RolledBack};
 pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
 #[cfg(feature = "failpoints")]

@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::advice::advise_if_damaged;
 use crate::background;
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
@@ -41,7 +42,6 @@ use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
-use crate::read_holds::ReadHolds;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
@@ -88,7 +88,6 @@ pub struct Node {
     pub(crate) core: Arc<Core>,
     pub(crate) transport: Arc<dyn Transport>,
     read_consistency: ReadConsistency,
-    pub(crate) read_holds: Arc<ReadHolds>,
     tasks: Vec<JoinHandle<()>>,
     state_machine_stop_signal: Mutex<Option<MachineDropSignal>>,
 }
@@ -114,17 +113,20 @@ impl Node {
                 health.clone(),
                 Arc::clone(&snapshots),
             )
-            .await?;
+            .await
+            .map_err(advise_if_damaged)?;
             let (publisher, removed_members) = (machine.publisher(), machine.removed_members());
             check_cluster_id(&publisher.view(), format.cluster_id)?;
             let latencies = Arc::new(Latencies::default());
             let election_grace =
                 Arc::new(ElectionGrace::new(options.timings.clone(), Arc::clone(&latencies)));
-            let log = open_log(&store, &health, &clock, Arc::clone(&election_grace)).await?;
+            let log = open_log(&store, &health, &clock, Arc::clone(&election_grace)).await;
+            let log = log.map_err(advise_if_damaged)?;
             snapshots.discard_if_before(log.purged_index().unwrap_or_default())?;
 
             let (replacer, history) = (machine.replacer(), machine.history());
-            let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
+            let divergence =
+                Arc::new(Divergence::load(Arc::clone(&store)).map_err(advise_if_damaged)?);
             let membership = WatchedMembership::default();
             let peers = Arc::new(PeerCache::new(Arc::clone(&transport)));
             let is_leader_paused = Arc::default();
@@ -160,7 +162,11 @@ impl Node {
                 removed_members,
                 divergence,
                 state_replacer: replacer,
-                archive: options.archive,
+                diverged_states: options.diverged_states,
+                read_holds: Arc::default(),
+                service_record: Mutex::default(),
+                started_at: clock.boottime(),
+                vote_at_start: log.vote(),
                 health,
                 clock,
                 entropy: options.entropy,
@@ -196,14 +202,7 @@ impl Node {
                 (background::spawn(&core, &options.timings), options.read_consistency);
             tasks.push(tokio::spawn(writing));
             let state_machine_stop_signal = Mutex::new(Some(ended));
-            Ok(Self {
-                core,
-                transport,
-                read_consistency: reads,
-                read_holds: Arc::default(),
-                tasks,
-                state_machine_stop_signal,
-            })
+            Ok(Self { core, transport, read_consistency: reads, tasks, state_machine_stop_signal })
         })
     }
 
@@ -238,7 +237,7 @@ impl Node {
     /// [`ReadConsistency::Bounded`], the View may be out of date by up to the configured duration.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let ReadConsistency::Bounded(bound) = self.read_consistency
-            && self.read_holds.is_empty()
+            && self.core.read_holds.is_empty()
             && self.core.out_of_service().is_none()
             && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
@@ -254,7 +253,7 @@ impl Node {
 
     /// Like [`Node::barrier`], but never returns an outdated View, even if reads are `Bounded`.
     pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
-        if !self.read_holds.is_empty() {
+        if !self.core.read_holds.is_empty() {
             Box::pin(self.wait_for_witness(deadline)).await?;
         }
         self.barrier_despite_holds(deadline).await
@@ -263,7 +262,7 @@ impl Node {
     async fn wait_for_witness(&self, deadline: Instant) -> Result<(), Unavailable> {
         // Report a missing quorum as that.
         self.barrier_despite_holds(deadline).await?;
-        let released = timeout_at(deadline, self.read_holds.wait_until_empty()).await;
+        let released = timeout_at(deadline, self.core.read_holds.wait_until_empty()).await;
         released.map_err(|_| Unavailable::AwaitsWitness)
     }
 

@@ -31,13 +31,15 @@ use crate::member::Member;
 use crate::peer::ClusterIdentity;
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
+use crate::read_holds::ReadHolds;
 use crate::removed_members::RemovedMembers;
 use crate::requests::Unavailable;
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
+use crate::service_record::ServiceRecord;
 use crate::time::TimeProposer;
-use crate::traits::{Archive, Clock, Entropy, MemberService, Store};
-use crate::types::{StoredMembership, TypeConfig};
+use crate::traits::{Clock, DivergedStateStore, Entropy, MemberService, Store};
+use crate::types::{StoredMembership, TypeConfig, Vote};
 
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
@@ -54,7 +56,12 @@ pub(crate) struct Core {
     pub(crate) removed_members: Arc<RemovedMembers>,
     pub(crate) divergence: Arc<Divergence>,
     pub(crate) state_replacer: StateReplacer,
-    pub(crate) archive: Option<Arc<dyn Archive>>,
+    pub(crate) diverged_states: Option<Arc<dyn DivergedStateStore>>,
+    pub(crate) read_holds: Arc<ReadHolds>,
+    pub(crate) service_record: Mutex<ServiceRecord>,
+    /// By `Clock::boottime`.
+    pub(crate) started_at: Instant,
+    pub(crate) vote_at_start: Option<Vote>,
     pub(crate) health: Health,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,

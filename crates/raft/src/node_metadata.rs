@@ -6,6 +6,7 @@ use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region};
 use prost::Message;
 
+use crate::advice::RECOVERY_ADVICE;
 use crate::peer::ClusterIdentity;
 use crate::traits::{Batch, Column, Store};
 
@@ -44,7 +45,7 @@ pub enum NodeMetadataError {
     TooNew { found: u32 },
     #[error(
         "the data directory has no valid format file ({0}): it is damaged or does not belong to \
-        keystead"
+        keystead. {RECOVERY_ADVICE}"
     )]
     Damaged(String),
     #[error("the data directory already belongs to node {node_id} of cluster {cluster_id}")]

@@ -12,7 +12,7 @@ use crate::member::Member;
 use crate::node_metadata::NodeMetadata;
 use crate::timings::Timings;
 use crate::traits::{
-    Archive, Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
+    Clock, DivergedStateStore, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
 };
 
 /// The dependencies and settings of a node.
@@ -24,7 +24,7 @@ pub struct NodeOptions {
     pub store: Arc<dyn Store>,
     pub snapshots: SnapshotStore,
     /// Where the node saves a copy of its state if that state diverges from the other members'.
-    pub archive: Option<Arc<dyn Archive>>,
+    pub diverged_states: Option<Arc<dyn DivergedStateStore>>,
     /// The keys that encrypt the log and the state.
     pub keyring: Arc<Keyring>,
     pub transport: Arc<dyn Transport>,
@@ -53,7 +53,7 @@ impl NodeOptions {
             metadata: format,
             store,
             snapshots,
-            archive: None,
+            diverged_states: None,
             keyring,
             transport: Arc::new(NoPeers),
             member: Member::default(),

@@ -1,13 +1,16 @@
 //! Lets reads wait while a starting node asks a witness outside the cluster.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
+
+use crate::service_record::ArchiveCheck;
 
 #[derive(Default)]
 pub(crate) struct ReadHolds {
     count: AtomicUsize,
+    was_held: AtomicBool,
     released: Notify,
 }
 
@@ -17,7 +20,15 @@ pub struct ReadHold(Arc<ReadHolds>);
 impl ReadHolds {
     pub(crate) fn add(self: &Arc<Self>) -> ReadHold {
         self.count.fetch_add(1, Ordering::AcqRel);
+        self.was_held.store(true, Ordering::Release);
         ReadHold(Arc::clone(self))
+    }
+
+    pub(crate) fn archive_check(&self) -> ArchiveCheck {
+        if !self.was_held.load(Ordering::Acquire) {
+            return ArchiveCheck::NotBegun;
+        }
+        if self.is_empty() { ArchiveCheck::Ended } else { ArchiveCheck::Running }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

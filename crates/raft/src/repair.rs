@@ -43,7 +43,7 @@ pub enum RepairError {
     #[error("a repair of this node is already running")]
     AlreadyRunning,
     #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
-    Archive(io::Error),
+    CopyNotSaved(io::Error),
     #[error("cannot fetch the state of {member}: {cause}")]
     FetchFailed {
         /// The name of the member that was asked for its state.
@@ -114,7 +114,7 @@ impl Core {
         let snapshot = self.fetch_snapshot(source).await?;
 
         let _turn = self.divergence.state_lock.lock().await;
-        let kept = self.archive_state().await.map_err(RepairError::Archive)?;
+        let kept = self.save_diverged_state().await.map_err(RepairError::CopyNotSaved)?;
         let index = self.state_replacer.replace(snapshot).await?;
         self.divergence.set_mark(None).await?;
         let source = self.member_names([source].into_iter());

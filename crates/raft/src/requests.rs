@@ -1,8 +1,11 @@
 //! The requests between members, with their results and errors.
 
+use std::time::Duration;
+
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
+use crate::disk_verdict::Fork;
 use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::types::{LogId, StoredMembership, Vote};
@@ -19,7 +22,9 @@ pub enum Unavailable {
     Stopped,
     #[error("the state of this node differs from the majority's")]
     Diverged,
-    #[error("disks of the cluster were rolled back, and an operator must choose its history")]
+    #[error(
+        "disks of the cluster were rolled back, and an operator must choose its history with `keystead recover`"
+    )]
     Forked,
     #[error("the node has just started, and still compares its state with the archive")]
     AwaitsWitness,
@@ -155,8 +160,20 @@ pub struct HistoryReport {
     /// If the member leads: its vote, and the index of its last log entry.
     pub(crate) leadership: Option<(Vote, u64)>,
     pub(crate) has_forked: bool,
+    /// The evidence, if an archive has stopped the member.
+    pub(crate) archive_fork: Option<Fork>,
     /// Whether the member's calls to its leader have failed for some seconds.
     pub(crate) cannot_call_leader: bool,
+    pub(crate) service: ServiceReport,
+}
+
+/// Whether a member has been serving with a quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServiceReport {
+    /// Version 0.4.0 does not say.
+    EarlierRelease,
+    NotServing,
+    ServingFor(Duration),
 }
 
 /// The new root key of a rotation, as sent to one member.

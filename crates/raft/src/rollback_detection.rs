@@ -120,6 +120,8 @@ impl Core {
             return self.check_claim_of_rollback(acknowledged, own).await;
         }
         self.acked_indexes.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
+        // A leader sends this only after a majority has confirmed it.
+        self.service_record().note_quorum(self.clock.boottime());
         if !self.rollback_guard.is_verified() && self.rollback_guard.has_compared() {
             self.start_participating(term, None).await?;
         }

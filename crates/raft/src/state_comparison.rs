@@ -117,8 +117,8 @@ impl Core {
         log_divergence(mark.index);
         self.set_divergence_mark(Some(mark)).await;
         self.transfer_to_healthier_member().await;
-        // Archive the state now, because later log entries may overwrite the records that differ.
-        if let Err(error) = self.archive_state().await {
+        // Save the state now, because later log entries may overwrite the records that differ.
+        if let Err(error) = self.save_diverged_state().await {
             tracing::warn!(%error, "cannot keep a copy of the diverged state");
         }
     }
@@ -129,10 +129,10 @@ impl Core {
         }
     }
 
-    /// Writes the state to the archive, once per divergence. Call this before anything replaces the
+    /// Writes the state to a backup file, once per divergence. Call this before anything replaces the
     /// state: this node may hold the only copy of a KMS key whose creation it confirmed.
-    pub(crate) async fn archive_state(&self) -> io::Result<Option<PathBuf>> {
-        let Some(archive) = self.archive.clone() else { return Ok(None) };
+    pub(crate) async fn save_diverged_state(&self) -> io::Result<Option<PathBuf>> {
+        let Some(copies) = self.diverged_states.clone() else { return Ok(None) };
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(io::Error::other("the disk of this node is full"));
         }
@@ -141,7 +141,7 @@ impl Core {
         let present = DivergenceMark { index: view.applied_index(), digest: view.digest() };
         let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
-        run_maybe_blocking(true, move || archive.save(&name, &view, term).map(Some)).await
+        run_maybe_blocking(true, move || copies.save(&name, &view, term).map(Some)).await
     }
 
     /// Returns the names of these members, separated by commas.

@@ -2,6 +2,7 @@
 //! snapshots together, no member has evidence of that, but an archive of the log does.
 
 use futures::future::BoxFuture;
+use keystead_types::Incarnation;
 use tokio::time::Instant;
 
 use crate::disk_verdict::Fork;
@@ -15,7 +16,7 @@ const LANDMARKS_FOR_WITNESS: usize = 6;
 
 impl Node {
     pub fn hold_reads(&self) -> ReadHold {
-        self.read_holds.add()
+        self.core.read_holds.add()
     }
 
     /// Returns what identifies this node's history up to an applied entry.
@@ -44,8 +45,20 @@ impl Node {
         })
     }
 
-    /// Stops this node and its members until an operator decides, as at any other fork.
+    /// Stops this node and its members until an operator decides, as at any other fork. Members
+    /// that have been serving go on: ask [`Node::has_been_serving`] first.
     pub fn stop_behind_archive(&self, location: String) -> BoxFuture<'_, ()> {
-        Box::pin(self.core.leave_consensus(Fork { witness: location, is_archive: true }))
+        let fork = Fork { witness: location, is_archive: true, successor: None };
+        Box::pin(self.core.leave_consensus(fork))
+    }
+
+    /// Like [`Node::stop_behind_archive`], if the archive shows that `successor` has replaced this cluster.
+    pub fn stop_for_successor(
+        &self,
+        location: String,
+        successor: Incarnation,
+    ) -> BoxFuture<'_, ()> {
+        let fork = Fork { witness: location, is_archive: true, successor: Some(successor.0) };
+        Box::pin(self.core.leave_consensus(fork))
     }
 }

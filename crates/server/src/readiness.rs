@@ -53,7 +53,12 @@ pub(crate) enum NotReady {
     /// The process is shutting down, and will never accept new requests again.
     #[error("shutting down")]
     Draining,
-    /// A Region's read barrier failed, for example because there is no quorum.
+    #[error(
+        "{0} Start the members that are down. If they are lost, keep every data directory, and run \
+        `keystead recover`"
+    )]
+    NoQuorum(Error),
+    /// A Region's read barrier failed for another reason.
     #[error(transparent)]
     BarrierFailed(#[from] Error),
     /// Requests would fail, because they cannot be audited.
@@ -153,7 +158,12 @@ impl Readiness {
             if !enrolment.has_intended_role(region) {
                 return Err(NotReady::Joining(region.name().clone()));
             }
-            let view = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await?;
+            let view = match region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await {
+                Err(error) if region.node().lacks_quorum() => {
+                    return Err(NotReady::NoQuorum(error));
+                }
+                passed => passed?,
+            };
             if !region.node().was_reached_by_leader() {
                 // Otherwise a rolling update would stop the next node, and the majority with it.
                 return Err(NotReady::NotReached(region.name().clone()));

@@ -29,6 +29,8 @@ mod network;
 mod partial_partition;
 mod run;
 #[cfg(test)]
+mod serving;
+#[cfg(test)]
 mod slow_disks;
 mod transport;
 mod world;

@@ -8,3 +8,4 @@ mod tests;
 
 pub use format::{Backup, BackupError, BackupInfo, proto, write};
 pub use stream::stream;
+pub(crate) use stream::stream_output;

@@ -17,11 +17,17 @@ pub fn stream(
     region: Arc<RegionServer>,
     view: Arc<View>,
 ) -> impl Stream<Item = io::Result<Vec<u8>>> + Send {
+    let term = region.node().status().term;
+    stream_output(move |output| super::write(&view, term, region.keyring(), output))
+}
+
+/// Runs `write` on a blocking thread, and streams what it writes.
+pub(crate) fn stream_output(
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> impl Stream<Item = io::Result<Vec<u8>>> + Send {
     let (parts, received) = channel(MAX_QUEUED_CHUNKS);
     let writing = tokio::task::spawn_blocking(move || {
-        let term = region.node().status().term;
-        let output = ChunkWriter(parts.clone());
-        if let Err(error) = super::write(&view, term, region.keyring(), output) {
+        if let Err(error) = write(&mut ChunkWriter(parts.clone())) {
             // Sending fails only if the operator has disconnected.
             let _ = parts.blocking_send(Err(error));
         }

@@ -15,8 +15,7 @@ const VALID_FOR: Duration = Duration::from_secs(10);
 
 /// What an operator can do if new nodes find the files of an earlier cluster.
 pub const EARLIER_CLUSTER_ADVICE: &str = "to get its keys back, mount its disks, or run `keystead \
-    cluster recover` or `keystead backup restore`; with Helm, set recovery.fromPod or \
-    recovery.fromBackup. For a new cluster without those keys, run `keystead cluster create \
+    recover`. For a new cluster without those keys, run `keystead cluster create \
     --ignore-earlier-cluster`";
 
 /// When a new node was last asked to create a cluster.

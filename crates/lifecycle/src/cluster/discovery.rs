@@ -155,9 +155,8 @@ impl ClusterDiscovery<'_> {
                     "start the other nodes"
                 };
                 let advice = format!(
-                    "if disks were lost, run `keystead cluster recover` on a node that has its data, \
-                    or else `keystead backup restore`; with Helm, set recovery.fromPod or \
-                    recovery.fromBackup. For a new, empty cluster, {first_start}"
+                    "if disks were lost, keep every data directory, and run `keystead recover`. \
+                    For a new, empty cluster, {first_start}"
                 );
                 tracing::warn!(%why, %advice, "this node has no data and finds no cluster to join");
             }

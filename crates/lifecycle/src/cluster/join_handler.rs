@@ -1,18 +1,22 @@
 //! A member's side of the join protocol.
 
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_audit::{AuditTrail, Commit, Event, Operator, Parameters};
+use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::peer::join::{
     Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
+use keystead_raft::peer::{OutgoingState, StateCaller};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
 use keystead_types::NodeId;
 
+use super::state_sender::StateSender;
 use super::token;
 use crate::cluster::ca::load_ca;
 use crate::seals;
@@ -20,23 +24,25 @@ use crate::seals;
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Answers the requests of nodes that want to join or to be unsealed.
+/// Answers the requests of nodes that want to join or to be unsealed, and of `keystead recover`.
 pub struct MemberJoinHandler {
     region: Arc<RegionServer>,
     name: String,
-    /// Records each unsealing of another member. If `None`, this member refuses to unseal others.
-    unseal_audit: Option<Arc<AuditTrail>>,
+    audit: Arc<AuditTrail>,
+    may_unseal: bool,
+    state_sender: StateSender,
 }
 
 impl MemberJoinHandler {
-    pub fn new(region: Arc<RegionServer>, name: String) -> Self {
-        Self { region, name, unseal_audit: None }
+    pub fn new(region: Arc<RegionServer>, name: String, audit: Arc<AuditTrail>) -> Self {
+        let state_sender = StateSender::new(Arc::clone(&audit));
+        Self { region, name, audit, may_unseal: false, state_sender }
     }
 
-    /// Enables unsealing other members on an operator's request, and records each case in `audit`.
+    /// Sets whether this member unseals others on an operator's request.
     #[must_use]
-    pub fn with_unsealing(self, audit: Option<Arc<AuditTrail>>) -> Self {
-        Self { unseal_audit: audit, ..self }
+    pub fn with_unsealing(self, may_unseal: bool) -> Self {
+        Self { may_unseal, ..self }
     }
 
     /// Marks a token as used. Call this first, so that no later failure leaves the token reusable.
@@ -64,6 +70,14 @@ impl JoinHandler for MemberJoinHandler {
             instance_id: 0,
             earlier_cluster: EarlierCluster::NotFound,
         }
+    }
+
+    fn keyring(&self) -> Option<&Keyring> {
+        Some(self.region.keyring())
+    }
+
+    async fn state(&self, caller: StateCaller) -> io::Result<Option<OutgoingState>> {
+        self.state_sender.send(self.region.node(), &self.name, caller).await
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {
@@ -118,8 +132,9 @@ impl JoinHandler for MemberJoinHandler {
         token: &[u8],
         keys: &[u8],
     ) -> Result<Vec<u8>, String> {
-        let audit =
-            self.unseal_audit.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
+        if !self.may_unseal {
+            return Err("it unseals nobody: see cluster.unseal_members".to_owned());
+        }
         let used =
             token::used_token_record(token, node, true).ok_or("the token is not for this node")?;
         if !self.region.node().status().members.iter().any(|member| member.id == node) {
@@ -132,7 +147,7 @@ impl JoinHandler for MemberJoinHandler {
         let request_parameters = Some(Parameters::new().text("nodeId", &Some(node.to_string())));
         let event = Operator::this_process().admin_call_event("UnsealMember", clock::now());
         let event = Event { request_parameters, commit: Commit::Unreplicated, ..event };
-        audit.record_operator(event).await.map_err(|error| error.to_string())?;
+        self.audit.record_operator(event).await.map_err(|error| error.to_string())?;
         tracing::warn!(%node, "unsealed another member");
         self.encrypt_root_key(node, keys)
     }

@@ -12,6 +12,7 @@ mod discovery;
 mod enrol;
 mod identity;
 mod join_handler;
+mod state_sender;
 pub mod token;
 
 pub use crate::join_credential::JoinCredential;
@@ -23,6 +24,8 @@ pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
+pub(crate) use identity::IDENTITY_DIR;
 pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
 pub use join_handler::{MemberJoinHandler, issue_admission};
+pub use keystead_raft::peer::{MemberState, StateAnswer, ask_for_state};

@@ -145,11 +145,7 @@ impl Watermark {
         } else {
             return Ok(());
         };
-        let text = format!(
-            "the disk of this node lost data: it had acknowledged {what}. If other members of the \
-             cluster serve, move the data directory aside to let the node join again; otherwise \
-             `keystead cluster recover` continues with what is left"
-        );
+        let text = format!("the disk of this node lost data: it had acknowledged {what}");
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     }
 }

@@ -20,8 +20,7 @@ const INSTALL_MARKER_ROW: [u8; 1] = [0x05];
 
 const INSTALL_MARKER_VALUE: [u8; 1] = [1];
 
-const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: move the data directory aside, and the node \
-                    joins again";
+const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone";
 
 pub(super) struct Installation {
     pub(super) store: Arc<dyn Store>,
@@ -135,7 +134,7 @@ pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) 
         return Ok(());
     }
     if snapshots.current().is_none() {
-        return Err(io::Error::other(SNAPSHOT_MISSING));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, SNAPSHOT_MISSING));
     }
     tracing::warn!("the installation of a snapshot was interrupted: the state is wiped");
     let mut batch = Batch::default();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use keystead_crypto::keyring::Keyring;
 use keystead_state::View;
+use keystead_types::NodeId;
 use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 
@@ -21,9 +22,9 @@ use crate::log;
 use crate::member::Member;
 use crate::node_metadata::{NodeMetadata, NodeMetadataError};
 use crate::traits::{Batch, Store};
-use crate::types::{LeaderId, LogId, Membership, StoredMembership, Vote};
+use crate::types::{Entry, LeaderId, LogId, Membership, StoredMembership, Vote};
 
-/// The state on the disk of a stopped node.
+/// The state on the disk of a node.
 #[derive(Debug)]
 pub struct StoredState {
     /// The state after all log entries. It includes entries that the node did not know to be
@@ -33,11 +34,33 @@ pub struct StoredState {
     pub known_committed_index: u64,
     pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
+    /// The members by the last entry of the log, with the node itself.
+    pub members: Vec<KnownMember>,
     pub doubts: Doubts,
+    /// Has the root key of `view`, also if the last entries have rotated it.
+    pub keyring: Arc<Keyring>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KnownMember {
+    pub id: NodeId,
+    pub name: String,
+    pub address: String,
+    pub is_voter: bool,
+}
+
+pub(crate) fn known_members(membership: &Membership) -> Vec<KnownMember> {
+    let describe = |(id, member): (&u64, &Member)| KnownMember {
+        id: NodeId(*id),
+        name: member.name.clone(),
+        address: member.address.clone(),
+        is_voter: membership.voter_ids().any(|voter| voter == *id),
+    };
+    membership.nodes().map(describe).collect()
 }
 
 /// What a node has recorded against its own state.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Doubts {
     pub verdict: Option<DiskVerdict>,
     /// The log index at which the node found that its state differs from the majority's.
@@ -69,24 +92,16 @@ pub fn read(
     snapshots: SnapshotStore,
     keyring: Arc<Keyring>,
 ) -> io::Result<StoredState> {
-    let codec = Codec::new(keyring, format.cluster_id);
+    let codec = Codec::new(Arc::clone(&keyring), format.cluster_id);
     install::install_if_needed(store, &codec, &Health::new(), &Arc::new(snapshots))?;
     let (position, mut view) = load::load(&**store, &codec)?;
     let mut membership = position.membership.membership().clone();
     let mut last = position.last_log_id;
     let next = last.map_or(0, |log_id| log_id.index.saturating_add(1));
     log::for_each_entry(&**store, next..=u64::MAX, |entry| {
-        let index = entry.log_id.index;
-        match &entry.payload {
-            EntryPayload::Normal(proposal) => {
-                apply_command(&mut view, &codec, index, proposal)?;
-                codec.switch_root_key(view.wrapped_root_keys())?;
-            }
-            EntryPayload::Blank => view = view.with_applied_index(index),
-            EntryPayload::Membership(changed) => {
-                membership.clone_from(changed);
-                view = view.with_applied_index(index);
-            }
+        replay_entry(&mut view, &codec, &entry)?;
+        if let EntryPayload::Membership(changed) = entry.payload {
+            membership = changed;
         }
         last = Some(entry.log_id);
         Ok(())
@@ -100,8 +115,23 @@ pub fn read(
         known_committed_index,
         last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
         other_member_addresses: addresses,
+        members: known_members(&membership),
         doubts: Doubts::read(store)?,
+        keyring,
     })
+}
+
+/// Applies an entry to `view`, and writes nothing.
+pub(crate) fn replay_entry(view: &mut View, codec: &Codec, entry: &Entry) -> io::Result<()> {
+    let index = entry.log_id.index;
+    match &entry.payload {
+        EntryPayload::Normal(proposal) => {
+            apply_command(view, codec, index, proposal)?;
+            codec.switch_root_key(view.wrapped_root_keys())?;
+        }
+        EntryPayload::Blank | EntryPayload::Membership(_) => *view = view.with_applied_index(index),
+    }
+    Ok(())
 }
 
 /// Writes `view` to an empty store, for a node that is the only member of its cluster. The log

@@ -1,6 +1,7 @@
 //! Converts between openraft's messages and the protobuf messages.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_crypto::seal::WrappedRootKey;
@@ -12,11 +13,12 @@ use openraft::raft::{
 use prost::Message;
 
 use super::proto;
+use crate::disk_verdict::Fork;
 use crate::member::Member;
 use crate::proto_codec::ProtoCodec;
 use crate::requests::{
     AckReport, HistoryReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader,
-    ProposeError,
+    ProposeError, ServiceReport,
 };
 use crate::types::{AppendResponse, Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 
@@ -167,24 +169,55 @@ pub(super) fn decode_ack_report(answer: proto::TestifyResponse) -> io::Result<Ac
 }
 
 pub(super) fn encode_history_report(report: &HistoryReport) -> proto::HistoryResponse {
-    let HistoryReport { landmarks, leadership, has_forked, cannot_call_leader } = report;
+    let HistoryReport {
+        landmarks,
+        leadership,
+        has_forked,
+        archive_fork,
+        cannot_call_leader,
+        service,
+    } = report;
+    let service = match service {
+        ServiceReport::EarlierRelease => None,
+        ServiceReport::NotServing => Some(proto::ServiceReport { serving_ms: None }),
+        ServiceReport::ServingFor(duration) => {
+            Some(proto::ServiceReport { serving_ms: duration.as_millis().try_into().ok() })
+        }
+    };
     proto::HistoryResponse {
         landmarks: to_bytes(landmarks),
         leads: leadership.as_ref().map(|(vote, _)| to_bytes(vote)),
         last_index: leadership.map_or(0, |(_, index)| index),
         has_forked: *has_forked,
         cannot_call_leader: *cannot_call_leader,
+        archive_fork: archive_fork.as_ref().map(|fork| fork.encode_to_vec().into()),
+        service,
     }
 }
 
 pub(super) fn decode_history_report(answer: proto::HistoryResponse) -> io::Result<HistoryReport> {
-    let proto::HistoryResponse { landmarks, leads, last_index, has_forked, cannot_call_leader } =
-        answer;
+    let proto::HistoryResponse {
+        landmarks,
+        leads,
+        last_index,
+        has_forked,
+        cannot_call_leader,
+        archive_fork,
+        service,
+    } = answer;
+    let archive_fork = archive_fork.map(Fork::decode).transpose();
+    let service = match service.map(|service| service.serving_ms) {
+        None => ServiceReport::EarlierRelease,
+        Some(None) => ServiceReport::NotServing,
+        Some(Some(millis)) => ServiceReport::ServingFor(Duration::from_millis(millis)),
+    };
     Ok(HistoryReport {
         landmarks: ProtoCodec::decode(landmarks, "history of a peer")?,
         leadership: leads.map(decode_vote).transpose()?.map(|vote| (vote, last_index)),
         has_forked,
+        archive_fork: archive_fork.map_err(|_| malformed("the evidence of a fork"))?,
         cannot_call_leader,
+        service,
     })
 }
 

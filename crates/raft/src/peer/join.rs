@@ -6,15 +6,20 @@
 //! connection to each side, so a proof that it relays is invalid.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use hyper_util::rt::TokioIo;
-use keystead_crypto::constant_time_eq;
 use keystead_crypto::digest::hmac_sha256;
+use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::WrappedRootKey;
+use keystead_crypto::{CryptoError, constant_time_eq};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -28,7 +33,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
+use super::member_state::{self, OutgoingState, StateCaller};
 use super::proto::join_client::JoinClient;
+use super::proto::state_part::Part;
 use super::{ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
 
 pub use crate::cluster_identity::root_key_aad;
@@ -38,6 +45,10 @@ pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
 const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
 const RESPONDER_LABEL: &[u8] = b"keystead.v1.join.host";
+pub(super) const STATE_CALLER_LABEL: &[u8] = b"keystead.v1.state.caller";
+pub(super) const STATE_RESPONDER_LABEL: &[u8] = b"keystead.v1.state.host";
+/// Takes the place of a token's public part, which has 16 or 24 bytes, in the derivation.
+const ROOT_KEY_CONTEXT: &[u8] = b"state";
 /// How long the contacted node may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum length of a secret: 32 hexadecimal characters are 128 bits.
@@ -71,15 +82,25 @@ impl JoinSecret {
         Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token_header: about.into() }
     }
 
+    /// Derives the secret that proves the current root key, in a request for a member's state.
+    pub(super) fn of_root_key(keyring: &Keyring) -> Result<Self, CryptoError> {
+        Ok(Self::from_token(Vec::new(), &*keyring.join_secret(ROOT_KEY_CONTEXT)?))
+    }
+
     pub fn is_token(&self) -> bool {
         !self.token_header.is_empty()
     }
 
-    fn prove(&self, label: &[u8], binding: &ChannelBinding) -> Bytes {
+    pub(super) fn prove(&self, label: &[u8], binding: &ChannelBinding) -> Bytes {
         hmac_sha256(&self.bytes, &[label, &binding.0].concat()).to_vec().into()
     }
 
-    fn verify_proof(&self, label: &[u8], binding: &ChannelBinding, proof: &[u8]) -> bool {
+    pub(super) fn verify_proof(
+        &self,
+        label: &[u8],
+        binding: &ChannelBinding,
+        proof: &[u8],
+    ) -> bool {
         constant_time_eq(&self.prove(label, binding), proof)
     }
 }
@@ -98,6 +119,21 @@ impl ChannelBinding {
     pub(super) fn from_connection(connection: &ServerConnection) -> io::Result<Self> {
         let exported = connection.export_keying_material([0; 32], EXPORT_LABEL, None);
         exported.map(Self).map_err(io::Error::other)
+    }
+}
+
+/// What the service knows about the connection of a call.
+#[derive(Debug, Clone)]
+pub(super) struct JoinConnection {
+    pub(super) binding: ChannelBinding,
+    pub(super) address: IpAddr,
+    /// Set when the caller has proved its right to the state. The connection may then last longer.
+    pub(super) carries_state: Arc<AtomicBool>,
+}
+
+impl JoinConnection {
+    fn of<T>(request: &Request<T>) -> Result<&Self, Status> {
+        request.extensions().get().ok_or_else(|| Status::internal("a connection without a binding"))
     }
 }
 
@@ -185,6 +221,16 @@ pub trait JoinHandler: Send + Sync + 'static {
         token: &[u8],
         keys: &[u8],
     ) -> Result<Vec<u8>, String>;
+
+    /// Returns the keys of a member.
+    fn keyring(&self) -> Option<&Keyring> {
+        None
+    }
+
+    /// Returns the node's state for a caller that has proved a secret, if the node has a state.
+    async fn state(&self, _caller: StateCaller) -> io::Result<Option<OutgoingState>> {
+        Ok(None)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -342,7 +388,9 @@ async fn await_response<T>(
     }
 }
 
-async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding), JoinRequestError> {
+pub(super) async fn connect(
+    address: &str,
+) -> Result<(JoinClient<Channel>, ChannelBinding), JoinRequestError> {
     let failed = |error: &dyn std::fmt::Display| JoinRequestError::NoAnswer(error.to_string());
     let config = join_client_config().map_err(|error| failed(&error))?;
     let name = ServerName::try_from(SERVER_NAME).map_err(|error| failed(&error))?;
@@ -384,8 +432,7 @@ impl JoinService {
         proof: &[u8],
         token: &[u8],
     ) -> Result<(ChannelBinding, JoinSecret), Status> {
-        let binding = request.extensions().get::<ChannelBinding>().copied();
-        let binding = binding.ok_or_else(|| Status::internal("a connection without a binding"))?;
+        let binding = JoinConnection::of(request)?.binding;
         let secret =
             if token.is_empty() { self.secret.clone() } else { self.handler.token_secret(token) };
         if let Some(secret) =
@@ -400,6 +447,38 @@ impl JoinService {
 
 #[tonic::async_trait]
 impl proto::join_server::Join for JoinService {
+    type FetchStateStream = BoxStream<'static, Result<proto::StatePart, Status>>;
+
+    async fn fetch_state(
+        &self,
+        request: Request<proto::FetchStateRequest>,
+    ) -> Result<Response<Self::FetchStateStream>, Status> {
+        let JoinConnection { binding, address, carries_state } = JoinConnection::of(&request)?;
+        let is_proved = |secret: &JoinSecret| {
+            let expected = secret.prove(STATE_CALLER_LABEL, binding);
+            request.get_ref().proofs.iter().any(|proof| constant_time_eq(&expected, proof))
+        };
+        let root_key = self.handler.keyring().map(JoinSecret::of_root_key).transpose();
+        let root_key =
+            root_key.map_err(|error| Status::internal(error.to_string()))?.filter(is_proved);
+        let caller = StateCaller { address: *address, has_root_key: root_key.is_some() };
+        let Some(secret) = root_key.or_else(|| self.secret.clone().filter(is_proved)) else {
+            tracing::warn!(from = %address, "rejected a request for the state of this node");
+            return Err(Status::unauthenticated("wrong join secret or root key"));
+        };
+        carries_state.store(true, Ordering::Relaxed);
+        // The proof goes out at once, so the caller can tell a busy member from a silent address.
+        let proof = Part::Proof(secret.prove(STATE_RESPONDER_LABEL, binding));
+        let handler = Arc::clone(&self.handler);
+        let state =
+            stream::once(async move { handler.state(caller).await.map(member_state::encode) });
+        let parts = stream::iter([Ok(proof)]).chain(state.try_flatten()).map(|part| match part {
+            Ok(part) => Ok(proto::StatePart { part: Some(part) }),
+            Err(error) => Err(Status::internal(format!("it cannot read its state: {error}"))),
+        });
+        Ok(Response::new(parts.boxed()))
+    }
+
     async fn greet(
         &self,
         request: Request<proto::GreetRequest>,

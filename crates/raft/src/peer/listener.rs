@@ -8,6 +8,7 @@ use std::collections::hash_map::Entry;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -25,7 +26,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use self::strangers::Strangers;
-use super::join::{self, JoinHandler, JoinSecret, JoinService};
+use super::join::{self, JoinConnection, JoinHandler, JoinSecret, JoinService};
 use super::last_addresses::LastAddresses;
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
@@ -37,6 +38,8 @@ use crate::inbox::Inbox;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a join connection may stay open. A joining node opens one for each call.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How much longer it may stay open to carry this node's state.
+const STATE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The limit on open connections of members: a few for each.
 const MAX_CONNECTIONS: usize = 256;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -213,7 +216,7 @@ struct ConnectionRouter {
     inbox: Option<Inbox>,
     member_slots: Arc<Semaphore>,
     peers: mpsc::Sender<TlsConnection<CallerNodeId>>,
-    joiners: mpsc::Sender<TlsConnection<join::ChannelBinding>>,
+    joiners: mpsc::Sender<TlsConnection<JoinConnection>>,
 }
 
 impl ConnectionRouter {
@@ -229,7 +232,12 @@ impl ConnectionRouter {
         if joins {
             let config = Arc::clone(&self.join_config);
             let stream = with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
-            let caller = join::ChannelBinding::from_connection(stream.get_ref().1)?;
+            let carries_state = Arc::new(AtomicBool::new(false));
+            let caller = JoinConnection {
+                binding: join::ChannelBinding::from_connection(stream.get_ref().1)?,
+                address: stream.get_ref().0.peer_addr()?.ip(),
+                carries_state: Arc::clone(&carries_state),
+            };
             let (mut keep_open, slot) = oneshot::channel();
             let connection = TlsConnection { stream, caller, slot: Slot::Stranger(slot) };
             let serving = async {
@@ -237,7 +245,11 @@ impl ConnectionRouter {
                 keep_open.closed().await;
                 Ok(())
             };
-            return with_timeout(JOIN_TIMEOUT, serving).await;
+            let served = with_timeout(JOIN_TIMEOUT, serving).await;
+            if carries_state.load(Ordering::Relaxed) {
+                return Ok(timeout(STATE_TIMEOUT, keep_open.closed()).await?);
+            }
+            return served;
         }
         // Members still call the node that had this address before its disk was replaced.
         let Some(identity) = &self.identity else { return Ok(()) };
@@ -294,11 +306,12 @@ async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<TlsConnection<CallerN
 async fn serve_joiners(
     secret: Option<JoinSecret>,
     host: Arc<dyn JoinHandler>,
-    streams: mpsc::Receiver<TlsConnection<join::ChannelBinding>>,
+    streams: mpsc::Receiver<TlsConnection<JoinConnection>>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(MAX_JOIN_BYTES as usize);
     let served = Server::builder()
+        .http2_keepalive_interval(Some(JOIN_TIMEOUT))
         .max_concurrent_streams(MAX_CONCURRENT_JOIN_CALLS)
         .initial_connection_window_size(MAX_JOIN_BYTES)
         .timeout(HANDSHAKE_TIMEOUT)

@@ -11,18 +11,22 @@ mod convert;
 pub mod join;
 mod last_addresses;
 mod listener;
+mod member_state;
 mod multiplexer;
 mod other_incarnations;
 mod seeds;
 mod service;
 mod snapshot_stream;
+mod state_request;
 mod tls;
 
 pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
 pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;
+pub use member_state::{MemberState, OutgoingState, StateCaller};
 pub use seeds::resolve_addresses;
+pub use state_request::{StateAnswer, ask_for_state};
 pub use tls::{IdentityError, NodeTlsIdentity, is_member_certificate};
 
 /// The messages, the servers and the clients, generated from `proto/keystead/peer/v1`.

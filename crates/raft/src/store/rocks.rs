@@ -16,6 +16,7 @@ use rocksdb::{
 use super::MemStore;
 use super::rewrite;
 use super::watermark_file::WatermarkFile;
+use crate::advice::RECOVERY_ADVICE;
 use crate::store::rocks_helpers::{cf_handle, io_error};
 use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
@@ -32,7 +33,7 @@ const BACKGROUND_JOBS: i32 = 2;
 pub enum OpenError {
     #[error("another keystead process uses {0}: stop it first")]
     InUse(PathBuf),
-    #[error("the database in {path} is damaged: {reason}; restore it or replace the node")]
+    #[error("the database in {path} is damaged: {reason}. {RECOVERY_ADVICE}")]
     Damaged { path: PathBuf, reason: String },
     #[error("cannot open the database in {path}: {reason}")]
     Io { path: PathBuf, reason: String },

@@ -1,15 +1,15 @@
-//! The traits through which this crate reaches time, randomness, peers, the disk and an archive.
+//! The traits through which this crate reaches time, randomness, peers and the disk.
 //!
 //! The rest of the crate uses only these traits, so that a simulation can replace them.
 
-mod archive;
 mod clock;
+mod diverged_state;
 mod entropy;
 mod store;
 mod transport;
 
-pub use archive::Archive;
 pub use clock::{Clock, SystemClock};
+pub use diverged_state::DivergedStateStore;
 pub use entropy::{Entropy, EntropyError, SystemEntropy};
 pub use store::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store, SyncCallback};
 pub use transport::{

@@ -2,8 +2,10 @@
 
 use keystead_admin_api::proto::{self, StatusResponse};
 use keystead_crypto::fips;
-use keystead_raft::Role;
+use keystead_raft::{Fork, ForkCause, Role};
 use keystead_region::region::RegionServer;
+use keystead_state::proto::{IncarnationCause, IncarnationOrigin};
+use keystead_types::Incarnation;
 
 use crate::readiness::Readiness;
 
@@ -22,6 +24,7 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
 
 fn region_status(region: &RegionServer) -> proto::RegionStatus {
     let (status, view) = (region.node().status(), region.view());
+    let successor = status.fork.as_ref().and_then(|fork| fork.successor);
     proto::RegionStatus {
         name: region.name().to_string(),
         cluster_id: status.cluster_identity.cluster.to_string(),
@@ -54,10 +57,38 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         diverged: status.diverged_at,
         incarnation: status.cluster_identity.incarnation.to_string(),
         other_incarnations: status.other_incarnations.iter().map(ToString::to_string).collect(),
+        origin: view.lineage().ancestry().origin().map(origin_to_proto),
+        fork_cause: fork_cause_to_proto(status.fork.as_ref()).into(),
+        successor: successor.map(|id| Incarnation(id).to_string()),
         forked: status.fork.map(|fork| match fork.is_archive {
             true => format!("the archive in {}", fork.witness),
             false => fork.witness,
         }),
+    }
+}
+
+fn fork_cause_to_proto(fork: Option<&Fork>) -> proto::ForkCause {
+    match fork.map(Fork::cause) {
+        None => proto::ForkCause::Unspecified,
+        Some(ForkCause::Members) => proto::ForkCause::Members,
+        Some(ForkCause::Archive) => proto::ForkCause::Archive,
+        Some(ForkCause::Successor) => proto::ForkCause::Successor,
+    }
+}
+
+fn origin_to_proto(origin: &IncarnationOrigin) -> proto::Origin {
+    let cause = match origin.cause() {
+        IncarnationCause::Unspecified => proto::OriginCause::Unspecified,
+        IncarnationCause::Recovery => proto::OriginCause::Recovery,
+        IncarnationCause::Restore => proto::OriginCause::Restore,
+        IncarnationCause::EarlierTime => proto::OriginCause::EarlierTime,
+        IncarnationCause::Drill => proto::OriginCause::Drill,
+    };
+    proto::Origin {
+        parent: Incarnation(origin.parent).to_string(),
+        parent_index: origin.parent_index,
+        parent_time_ms: origin.parent_time_ms,
+        cause: cause.into(),
     }
 }
 

@@ -9,15 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_admin_api::client::{AdminClient, AdminClientError};
-use keystead_admin_api::proto::Role;
+use keystead_admin_api::proto::{ChooseHistoryRequest, ForkCause, Role};
 use keystead_audit::{AuditTrail, TrailOptions};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_server::admin::{AdminSocket, AdminSocketError};
 use keystead_server::{Readiness, ServedRegion};
+use keystead_state::proto::{ChooseHistory, IncarnationOrigin, ReplacedIncarnation};
+use keystead_types::Incarnation;
+use prost::Message;
 use serde_json::Value;
 use tempfile::TempDir;
+use tonic::Code;
 
 fn temp_socket_path() -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
@@ -26,9 +30,13 @@ fn temp_socket_path() -> (TempDir, PathBuf) {
 }
 
 async fn region(name: &str) -> Arc<ServedRegion> {
+    region_with_trail(name, None).await
+}
+
+pub async fn region_with_trail(name: &str, plain_file: Option<&Path>) -> Arc<ServedRegion> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
-    let audit = Arc::new(open_trail(None));
+    let audit = Arc::new(open_trail(plain_file));
     ServedRegion::new(setup.open_or_initialise().await.unwrap(), audit, Default::default())
 }
 
@@ -166,4 +174,47 @@ async fn shutdown_removes_the_socket_and_clients_get_errors() {
     assert!(nobody.to_string().contains("cannot connect to the node at"), "{nobody}");
     assert!(matches!(idle.status().await, Err(AdminClientError::NoAnswer(_))));
     AdminSocket::bind(&path).await.unwrap();
+}
+
+#[tokio::test]
+async fn status_names_the_successor_that_has_stopped_the_node() {
+    let (_folder, path) = temp_socket_path();
+    let region = region("eu-west-1").await;
+    serve(&path, vec![region.clone()], open_trail(None)).await;
+    region.server.node().stop_for_successor("s3://bucket".into(), Incarnation(7)).await;
+
+    let status = AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
+
+    assert_eq!(status.regions[0].fork_cause(), ForkCause::Successor);
+    assert_eq!(status.regions[0].successor(), "0000000000000007");
+    assert_eq!(status.regions[0].forked(), "the archive in s3://bucket");
+    assert!(status.not_ready.ends_with("run `keystead recover`"), "{}", status.not_ready);
+}
+
+#[tokio::test]
+async fn a_choice_of_history_is_checked_recorded_and_audited() {
+    let (_folder, path) = temp_socket_path();
+    let trail = path.with_file_name("audit.json");
+    let region = region_with_trail("eu-west-1", Some(&trail)).await;
+    serve(&path, vec![region.clone()], open_trail(None)).await;
+    let mut client = AdminClient::connect_local(&path).await.unwrap();
+    let mut choose = async |choice: Vec<u8>, incarnation| {
+        let request = ChooseHistoryRequest { region: String::new(), choice, incarnation };
+        client.root_of_trust().choose_history(request).await.err().map(|status| status.code())
+    };
+    let replaced = ReplacedIncarnation { incarnation: 7, last_index: 20, decision: 1 };
+    let choice = ChooseHistory { replaced: vec![replaced], ..ChooseHistory::default() };
+    let with_origin =
+        ChooseHistory { origin: Some(IncarnationOrigin::default()), ..choice.clone() };
+    let own = Incarnation::FIRST.0;
+
+    assert_eq!(choose(choice.encode_to_vec(), 9).await, Some(Code::Aborted));
+    assert_eq!(choose(with_origin.encode_to_vec(), own).await, Some(Code::InvalidArgument));
+    assert_eq!(choose(vec![0xff], own).await, Some(Code::InvalidArgument));
+    assert_eq!(region.server.view().lineage().ancestry().replaced, []);
+    assert_eq!(choose(choice.encode_to_vec(), own).await, None);
+
+    assert_eq!(region.server.view().lineage().ancestry().replaced, [replaced]);
+    let records = std::fs::read_to_string(&trail).unwrap();
+    assert!(records.contains(r#""replacedIncarnations":["0000000000000007"]"#), "{records}");
 }

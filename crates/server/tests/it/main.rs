@@ -2,3 +2,4 @@
 
 mod admin;
 mod direct_invoke;
+mod member_state;
