@@ -43,10 +43,11 @@ def test_the_report_says_how_to_remove_the_seal_of_the_lost_site(tmp_path):
         assert restored.returncode == 0, restored.stderr
 
         command = f"`keystead seal remove {lost}`"
+        rotate = "root", "rotate", "--passphrase", "--yes"
         assert command in node.start().done("report")
-        assert command in tell(node, f"new {PASSPHRASE}", "root", "rotate", "--passphrase").stderr
+        assert command in tell(node, f"new {PASSPHRASE}", *rotate).stderr
         node.done("seal", "remove", lost)
         assert json.loads(node.done("report", "--output", "json"))["SealAdvice"] == []
-        rotated = tell(node, f"new {PASSPHRASE}", "root", "rotate", "--passphrase")
+        rotated = tell(node, f"new {PASSPHRASE}", *rotate)
         assert rotated.returncode == 0, rotated.stderr
         assert command in restored.stderr + restored.stdout
