@@ -22,6 +22,26 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def download(self, contents):
+        first, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").split("-")
+        part = contents[int(first) : int(last) + 1 if last else None]
+        if "Range" in self.headers and not self.server.ignores_ranges:
+            if not part:
+                return self.refuse(416, "InvalidRange")
+            self.send_response(206)
+            sent = f"{first}-{int(first) + len(part) - 1}"
+            self.send_header("Content-Range", f"bytes {sent}/{len(contents)}")
+        else:
+            part = contents
+            self.send_response(200)
+        self.send_header("Content-Length", str(len(part)))
+        self.end_headers()
+        if self.server.broken_downloads:
+            self.server.broken_downloads -= 1
+            self.close_connection = True
+            part = part[: len(part) // 2]
+        return self.wfile.write(part)
+
     def refuse(self, status, code):
         self.answer(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
 
@@ -38,16 +58,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.refuse(403, "AccessDenied")
         if not self.file.is_file():
             return self.refuse(404, "NoSuchKey")
-        if "Range" not in self.headers:
-            return self.answer(200, self.file.read_bytes())
-        last = int(self.headers["Range"].removeprefix("bytes=0-"))
-        return self.answer(206, self.file.read_bytes()[: last + 1])
+        if self.server.refused_downloads:
+            return self.refuse(*self.server.refused_downloads.pop())
+        return self.download(self.file.read_bytes())
 
     def list(self, prefix, delimited):
         folder = self.server.folder
-        files = (folder / prefix).glob("*" if delimited else "**/*")
+        files = sorted((folder / prefix).glob("*" if delimited else "**/*"))
         keys = sorted(file.relative_to(folder) for file in files if file.is_file())
         contents = "".join(f"<Contents><Key>{key}</Key></Contents>" for key in keys)
+        for below in files:
+            if delimited and below.is_dir():
+                name = below.relative_to(folder)
+                contents += f"<CommonPrefixes><Prefix>{name}/</Prefix></CommonPrefixes>"
         self.answer(200, f"<ListBucketResult>{contents}</ListBucketResult>".encode())
 
     def do_PUT(self):
@@ -68,9 +91,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
 @contextlib.contextmanager
 def bucket(folder):
     """Its server. Without `readable`, the credentials lack s3:GetObject, and without
-    `deletable` s3:DeleteObject."""
+    `deletable` s3:DeleteObject. The next downloads get the statuses and codes in
+    `refused_downloads`, and then `broken_downloads` of them stop halfway."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.folder, server.readable, server.deletable = folder, True, True
+        server.refused_downloads = []
+        server.broken_downloads = 0
+        server.ignores_ranges = False
         server.endpoint = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server

@@ -49,6 +49,21 @@ def test_restore_takes_the_newest_backup_of_one_cluster(tmp_path, made, kind):
     assert f"The newest backup is {place}/b/{newest.name}." in done.stderr
 
 
+@pytest.mark.parametrize("ignores_ranges", [False, True])
+def test_restore_survives_throttling_and_broken_downloads(tmp_path, made, ignores_ranges):
+    backup, _, seal = made
+    (tmp_path / "one.backup").write_bytes(backup)
+    with bucket(tmp_path) as storage:
+        storage.refused_downloads = [(503, "SlowDown")] * 4
+        storage.broken_downloads = 3
+        storage.ignores_ranges = ignores_ranges
+        settings = {"seal": {"path": str(seal)}, "backup": {"s3_endpoint": storage.endpoint}}
+        server = Server(tmp_path / "server", settings).configure()
+        done = server.run("backup", "restore", f"s3://{NAME}/one.backup", "--yes", **CREDENTIALS)
+    assert done.returncode == 0, done.stderr
+    assert storage.broken_downloads == 0
+
+
 @pytest.mark.slow
 def test_a_store_that_never_answers_is_a_failure(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as silent:
