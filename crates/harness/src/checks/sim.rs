@@ -36,19 +36,27 @@ const REQUIRED_EVENTS: [&str; 18] = [
 ];
 
 /// The events that must occur with `--disasters`.
-const REQUIRED_DISASTERS: [&str; 12] = [
+const REQUIRED_DISASTERS: [&str; 20] = [
     "Regions serving",
     "Regions stopped",
     "clocks set back",
+    "clones started",
     "copies started",
     "disks moved aside",
     "disks rolled back",
     "early deletions proposed",
+    "histories kept",
     "keys acknowledged",
     "keys salvaged",
+    "outages of the store",
+    "proposals overruled",
     "recoveries",
+    "recoveries in a row",
     "restores",
+    "revocations acknowledged",
+    "revocations repeated",
     "rollbacks found out",
+    "sites returned",
 ];
 
 /// The events that must occur with `--archive`.
@@ -79,7 +87,7 @@ pub struct Options {
     /// Number of faults per seed; default: 30, or 6 with --disasters or --archive.
     #[arg(long)]
     steps: Option<usize>,
-    /// Roll back, lose and copy any set of disks, let any clocks go wrong, and follow the runbooks.
+    /// Roll back, lose and copy any set of disks, let any clocks go wrong, and follow `keystead recover`.
     #[arg(long)]
     disasters: bool,
     /// Write an archive to a store with outages, and restore it again and again.

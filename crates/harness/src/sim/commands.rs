@@ -78,7 +78,7 @@ pub(super) fn creation_index(view: &View, number: u64) -> Option<u64> {
     view.access_key(&id).map(|credential| credential.version)
 }
 
-fn access_key_of(number: u64) -> String {
+pub(super) fn access_key_of(number: u64) -> String {
     format!("AK{number}")
 }
 

@@ -36,15 +36,28 @@ impl DiskImage {
         }
     }
 
-    /// Returns the disk that `cluster recover` or `backup restore` makes of this state.
+    /// Returns the disk of a new incarnation that knows nothing but this state.
     pub(super) fn recovered(&self, member: Member, now: UnixMillis, rng: &mut Rng) -> Result<Self> {
         let StoredState { view, last_log_term, .. } = self.read()?;
+        let state = RecoverySource::from_member(view, last_log_term, &self.keyring);
         let mut new = self.of_new_node(rng);
-        let node = new.metadata.node_id;
-        let identity = NewIdentity { incarnation: Incarnation(rng.u64(1..)), node, now };
-        let mut state = RecoverySource::from_member(view, last_log_term, &self.keyring);
-        state.begin_incarnation(identity, &[], Beginning::default())?;
-        new.metadata = state.write_to(&new.store, node, member)?;
+        new.begin_incarnation(state, Beginning::default(), member, now, rng)?;
         Ok(new)
+    }
+
+    /// Makes this disk of a new node that of the only member of a new incarnation.
+    pub(super) fn begin_incarnation(
+        &mut self,
+        mut state: RecoverySource,
+        beginning: Beginning,
+        member: Member,
+        now: UnixMillis,
+        rng: &mut Rng,
+    ) -> Result<()> {
+        let node = self.metadata.node_id;
+        let identity = NewIdentity { incarnation: Incarnation(rng.u64(1..)), node, now };
+        state.begin_incarnation(identity, &[], beginning)?;
+        self.metadata = state.write_to(&self.store, node, member)?;
+        Ok(())
     }
 }

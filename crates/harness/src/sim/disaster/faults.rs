@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use anyhow::Result;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::drill;
+use super::judge::served_view;
 use super::operator::Operator;
 use super::site::Site;
+use super::{drill, other_site};
 use crate::sim::fault_schedule::MEMBER_COUNT;
 use crate::sim::image::DiskImage;
 use crate::sim::network::HostId;
@@ -27,31 +29,101 @@ pub(super) struct Faults<'a> {
 
 impl<'a> Faults<'a> {
     pub(super) fn new(site: &'a Site, rng: Rng) -> Self {
-        let world = &*site.world;
-        let images = world.hosts[..MEMBER_COUNT].iter().map(|host| host.take_image()).collect();
-        Self { world, site, rng, images }
+        Self { world: &site.world, site, rng, images: site.take_images() }
     }
 
-    pub(super) async fn inject_next(&mut self, operator: &mut Operator<'_>) {
+    pub(super) async fn inject_next(&mut self, operator: &mut Operator<'_>) -> Result<()> {
+        self.back_up_sometimes().await?;
+        if self.rng.u8(..8) == 0 {
+            self.site.begin_outage();
+        }
         self.pause(4000).await;
         let hosts = self.random_hosts();
-        match self.rng.u32(0..100) {
+        let kinds = if self.site.bucket.has_archive { 116 } else { 100 };
+        match self.rng.u32(0..kinds) {
             0..8 => self.take_images(&hosts),
-            8..30 => self.roll_back(&hosts).await,
-            30..44 => self.restart(&hosts).await,
-            44..58 => self.set_clocks(&hosts).await,
-            58..65 => self.cut_off(&hosts).await,
-            65..70 => self.close_port().await,
-            70..76 => operator.replace_lost_disks(&hosts).await,
-            76..84 => operator.follow_runbooks().await,
-            84..87 => operator.recover_by_mistake(hosts[0]).await,
-            87..92 => operator.reset_time_on(hosts[0]).await,
-            92..97 => {
-                operator.follow_runbooks().await;
+            8..28 => self.roll_back(&hosts).await,
+            28..31 => self.roll_back_over_replacement(hosts[0], operator).await?,
+            31..42 => self.restart(&hosts).await,
+            42..56 => self.set_clocks(&hosts).await,
+            56..62 => self.cut_off(&hosts).await,
+            62..66 => self.close_port().await,
+            66..78 => self.lose_disks(&hosts, operator).await?,
+            78..84 => operator.look_and_recover().await?,
+            84..88 => operator.recover_by_mistake(hosts[0]).await?,
+            88..93 => operator.reset_time_on(hosts[0]).await,
+            93..97 => {
+                operator.look_and_recover().await?;
                 drill::run(self.site, &hosts, &mut self.rng).await;
             }
-            _ => self.purge_logs(&hosts).await,
+            97..100 => self.purge_logs(&hosts).await,
+            100..108 => self.copy_site(&hosts, operator).await?,
+            _ => self.lose_site_for_a_while(operator).await?,
         }
+        self.site.end_outage();
+        Ok(())
+    }
+
+    async fn back_up_sometimes(&mut self) -> Result<()> {
+        let host = &self.site.members()[self.rng.usize(..MEMBER_COUNT)];
+        if self.rng.u8(..3) == 0
+            && let Some(view) = served_view(host).await
+        {
+            self.site.note("backups", host.id);
+            self.site.bucket.add_backup(host, view)?;
+        }
+        Ok(())
+    }
+
+    /// A survivor may have been down and behind. The machine that recovers may be lost next.
+    async fn lose_disks(&mut self, hosts: &[HostId], operator: &mut Operator<'_>) -> Result<()> {
+        if let Some(survivor) = (0..MEMBER_COUNT).find(|host| !hosts.contains(host))
+            && self.rng.bool()
+        {
+            self.site.cut_power(&[survivor]).await;
+            self.pause(8000).await;
+        }
+        self.site.lose_disks(hosts).await;
+        while self.rng.u8(..3) == 0 {
+            let Some(founder) = operator.begin_to_recover().await? else { break };
+            self.pause(3000).await;
+            self.world.increment_counter("recoveries in a row");
+            self.site.lose_disks(&[founder]).await;
+        }
+        operator.look_and_recover().await
+    }
+
+    /// The snapshots of two members are older than the intact third, which they do not know.
+    async fn roll_back_over_replacement(
+        &mut self,
+        replaced: HostId,
+        operator: &mut Operator<'_>,
+    ) -> Result<()> {
+        let others = Vec::from_iter((0..MEMBER_COUNT).filter(|host| *host != replaced));
+        self.take_images(&others);
+        self.site.lose_disks(&[replaced]).await;
+        operator.look_and_recover().await?;
+        self.roll_back(&others).await;
+        operator.look_and_recover().await
+    }
+
+    /// Disks may be lost before anybody has decided between the original and the copy.
+    async fn copy_site(&mut self, hosts: &[HostId], operator: &mut Operator<'_>) -> Result<()> {
+        operator.look_and_recover().await?;
+        other_site::run_copy(self.site, &mut self.rng).await?;
+        if self.rng.u8(..3) == 0 {
+            return self.lose_disks(hosts, operator).await;
+        }
+        operator.recover().await
+    }
+
+    /// The new site takes the members' names, and the lost one returns on the spare hosts.
+    async fn lose_site_for_a_while(&mut self, operator: &mut Operator<'_>) -> Result<()> {
+        let all = Vec::from_iter(0..MEMBER_COUNT);
+        let disks = self.site.take_images();
+        self.lose_disks(&all, operator).await?;
+        other_site::bring_back(self.site, &disks).await?;
+        operator.recover().await
     }
 
     fn take_images(&mut self, hosts: &[HostId]) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use keystead_raft::offline::StoredState;
 use keystead_state::View;
 use keystead_types::KeyId;
@@ -49,6 +50,11 @@ impl Judge {
         if is_copy(host) {
             self.notes.borrow_mut().of_copies.push(key);
         }
+    }
+
+    /// From now on, a recovery may take the keys of the copies so far from the archive.
+    pub(super) fn allow_keys_of_copies(&self) {
+        self.notes.borrow_mut().of_copies.clear();
     }
 
     pub(super) fn note_acknowledged(&self, key: KeyId, index: u64, host: HostId) {
@@ -118,8 +124,14 @@ impl Judge {
             self.violation(format!("host {host} applied its log correctly, but is to be repaired"));
         }
         let (mut notes, view) = (self.notes.borrow_mut(), running.node.view());
-        if running.node.fork().is_some() && notes.rolled_back.is_empty() {
-            self.violation(format!("no disk was rolled back, but host {host} has found a fork"));
+        if let Some(fork) = running.node.fork().filter(|_| notes.rolled_back.is_empty()) {
+            if !fork.is_archive {
+                self.violation(format!(
+                    "no disk was rolled back, but host {host} has found a fork"
+                ));
+            } else if !notes.is_damaged {
+                self.violation(format!("files in the bucket have stopped the healthy host {host}"));
+            }
         }
         let last = notes.views.insert(host, (running.boot_id, Arc::clone(&view)));
         let last =
@@ -144,13 +156,13 @@ impl Judge {
     }
 
     /// Checks that no node serves without an acknowledged key that a running node of its incarnation
-    /// has. Returns the hosts that serve.
-    pub(super) async fn check_that_nothing_lost_is_hidden(&self) -> Vec<HostId> {
+    /// has.
+    pub(super) async fn check_that_nothing_lost_is_hidden(&self) {
         let known =
             self.members().filter_map(|host| Some((host, host.running_node()?.node.view())));
         let (known, mut serving) = (Vec::from_iter(known), Vec::new());
-        for host in self.members() {
-            let Some(served) = served_view(host).await else { continue };
+        for (host, served) in self.members().zip(join_all(self.members().map(served_view)).await) {
+            let Some(served) = served else { continue };
             serving.push(host.id);
             self.check_that_disk_is_accepted(host.id);
             for (witness, view) in
@@ -169,7 +181,6 @@ impl Judge {
         }
         let what = if serving.is_empty() { "Regions stopped" } else { "Regions serving" };
         self.world.increment_counter(what);
-        serving
     }
 
     /// Checks that a member other than `hit` serves, unless disks are damaged.
@@ -185,15 +196,15 @@ impl Judge {
         self.violation(format!("what happened to host {hit} has stopped the other members"));
     }
 
-    /// Checks the end of the runbooks: each member serves every key that the faults have left.
+    /// Checks the end of a recovery: each member serves every key that the faults have left.
     pub(super) async fn check_that_all_is_in_order(&self) {
         let owed = self.notes.borrow().owed.clone();
         for host in self.members() {
             let Some(view) = served_view(host).await else {
-                return self.violation(format!("after the runbooks, host {} is down", host.id));
+                return self.violation(format!("after the recovery, host {} is down", host.id));
             };
             if let Some(key) = owed.keys().find(|key| view.key(key).is_none()) {
-                self.violation(format!("after the runbooks, host {} lacks key {key}", host.id));
+                self.violation(format!("after the recovery, host {} lacks key {key}", host.id));
             }
         }
         let mut notes = self.notes.borrow_mut();

@@ -1,65 +1,97 @@
-//! An operator who does what the nodes' messages and the runbooks advise, and sometimes errs. Where
-//! they leave a choice, the choice is random.
+//! An operator who does what the program advises, and sometimes errs. Where it leaves a choice, the
+//! choice is random.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
-use keystead_raft::MembershipStatus;
 use keystead_raft::traits::Clock;
+use keystead_recovery::Inventory;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{ResetTime, Tick};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use super::command;
 use super::judge::served_view;
+use super::recovery::Recovery;
 use super::site::Site;
 use crate::sim::fault_schedule::MEMBER_COUNT;
 use crate::sim::host::Host;
-use crate::sim::image::DiskImage;
 use crate::sim::key_commands::{propose, propose_patiently};
 use crate::sim::network::HostId;
 
 /// How long the members have, once all run and reach each other, to find out what was lost.
 const DETECTION_TIME: Duration = Duration::from_secs(8);
-const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a bucket that does not answer delays the start of a node.
+const WITNESS_TIME: Duration = Duration::from_secs(10);
+/// How long the members need to archive what they have, once the bucket is back.
+const CATCH_UP_TIME: Duration = Duration::from_secs(3);
 const MAX_CLOCK_AHEAD_MS: u64 = 60_000;
 
 pub(super) struct Operator<'a> {
     site: &'a Site,
     hosts: &'a [Host],
     rng: Rng,
-    backup: DiskImage,
-    /// The data directories that were moved aside, until their keys are salvaged.
-    kept: Vec<DiskImage>,
 }
 
 impl<'a> Operator<'a> {
     pub(super) fn new(site: &'a Site, rng: Rng) -> Self {
-        let hosts = &site.world.hosts[..MEMBER_COUNT];
-        Self { site, hosts, rng, backup: hosts[0].take_image(), kept: Vec::new() }
+        Self { site, hosts: site.members(), rng }
     }
 
-    pub(super) async fn follow_runbooks(&mut self) {
-        self.follow_runbooks_without(&[]).await;
+    /// Waits for the members to find out what has happened, and puts the cluster in order.
+    pub(super) async fn look_and_recover(&mut self) -> Result<()> {
+        self.look().await;
+        self.recover().await
     }
 
-    pub(super) async fn replace_lost_disks(&mut self, lost: &[HostId]) {
-        self.site.world.trace_event(format!("the disks {lost:?} are lost"));
-        self.site.cut_power(lost).await;
-        for host in lost {
-            self.site.overwrite_disk(*host, &self.backup.of_new_node(&mut self.rng));
+    /// Follows `keystead recover`, until one cluster of three members serves.
+    pub(super) async fn recover(&mut self) -> Result<()> {
+        let site = self.site;
+        site.plan_judge.forget_sources();
+        Recovery::new(site, self.rng.fork()).finish().await?;
+        if site.bucket.is_down() {
+            // The command has warned that it could not read the bucket.
+            site.end_outage();
+            sleep(CATCH_UP_TIME).await;
+            Recovery::new(site, self.rng.fork()).finish().await?;
         }
-        self.follow_runbooks_without(lost).await;
+        site.judge.check_that_all_is_in_order().await;
+        for host in self.hosts {
+            let served = served_view(host).await.context("a member has stopped again")?;
+            site.plan_judge.check_result(&served)?;
+            let members = host.running_node().map(|one| one.node.status().members.len());
+            ensure!(members == Some(MEMBER_COUNT), "host {} has {members:?} members", host.id);
+            ensure!(host.incarnation() == self.hosts[0].incarnation(), "two clusters serve");
+        }
+        if self.rng.bool() {
+            site.delete_old_data();
+        }
+        Ok(())
+    }
+
+    /// Follows `keystead recover` only until a machine has begun an incarnation, and returns that one.
+    pub(super) async fn begin_to_recover(&mut self) -> Result<Option<HostId>> {
+        self.look().await;
+        Recovery::new(self.site, self.rng.fork()).run_until_new_incarnation().await
     }
 
     /// Recovers from one member although the others are well, as one can from behind a partition.
-    pub(super) async fn recover_by_mistake(&mut self, host: HostId) {
-        self.site.stop(host).await;
-        let done = self.begin_incarnation(host, Some(&self.hosts[host].take_image())).await;
-        self.report(done);
+    pub(super) async fn recover_by_mistake(&mut self, host: HostId) -> Result<()> {
+        let site = self.site;
+        // Members that are still starting would rightly stop for their successor.
+        futures::future::join_all((0..MEMBER_COUNT).map(|one| site.wait_until_serving(one))).await;
+        site.stop(host).await;
+        site.delete_old_data();
+        let machine = &self.hosts[host];
+        let survey = command::take_survey(site, machine, Inventory::default(), Vec::new()).await?;
+        let plan = survey.plan(survey.local_history().context("the disk has no state")?);
+        command::begin(site, machine, &survey, &plan, &mut self.rng)?;
+        site.start(host).await;
         sleep(DETECTION_TIME).await;
-        self.site.judge.check_that_others_serve(host).await;
-        self.site.judge.note_disaster();
+        site.judge.check_that_others_serve(host).await;
+        site.judge.note_disaster();
+        Ok(())
     }
 
     /// Runs `cluster reset-time`, whether or not the clock of this host is right.
@@ -70,60 +102,38 @@ impl<'a> Operator<'a> {
     }
 
     /// Corrects all clocks. One command must then bring the Region's clock back.
-    pub(super) async fn correct_clocks(&self) {
+    pub(super) async fn correct_clocks(&self) -> Result<()> {
         self.hosts.iter().for_each(|host| host.clock.set_offset(0));
         sleep(Duration::from_secs(4)).await;
-        let reset = async {
-            propose_patiently(&self.hosts[0], self.reset_command(0)).await?;
-            propose_patiently(&self.hosts[0], Operation::Tick(Tick {})).await?;
-            let clock = served_view(&self.hosts[0]).await.context("host 0 is down")?.clock();
-            let latest = self.site.world.true_time().plus(MAX_CLOCK_AHEAD_MS);
-            ensure!(clock <= latest, "the Region's clock stays at {clock}");
-            Ok(())
-        };
-        self.report(reset.await);
+        propose_patiently(&self.hosts[0], self.reset_command(0)).await?;
+        propose_patiently(&self.hosts[0], Operation::Tick(Tick {})).await?;
+        let clock = served_view(&self.hosts[0]).await.context("host 0 is down")?.clock();
+        let latest = self.site.world.true_time().plus(MAX_CLOCK_AHEAD_MS);
+        ensure!(clock <= latest, "the Region's clock stays at {clock}");
+        Ok(())
     }
 
     fn reset_command(&self, host: HostId) -> Operation {
         let now = self.hosts[host].clock.unix_millis();
         let clock = self.hosts[host].running_node().map(|one| one.node.view().clock());
         if clock > Some(now.plus(MAX_CLOCK_AHEAD_MS)) {
-            self.note("clocks set back", host);
+            self.site.note("clocks set back", host);
         }
         Operation::ResetTime(ResetTime { to_ms: now.0 })
     }
 
-    async fn follow_runbooks_without(&mut self, lost: &[HostId]) {
-        self.site.world.trace_event("the operator looks at the cluster");
-        let with_disk = Vec::from_iter((0..MEMBER_COUNT).filter(|host| !lost.contains(host)));
-        for host in &with_disk {
-            self.site.start(*host).await;
+    async fn look(&mut self) {
+        let site = self.site;
+        site.world.trace_event("the operator looks at the cluster");
+        for host in (0..MEMBER_COUNT).filter(|host| site.has_data(*host)) {
+            site.start(host).await;
         }
         sleep(DETECTION_TIME).await;
-        let serving = self.site.judge.check_that_nothing_lost_is_hidden().await;
-        let done = self.put_in_order(&with_disk, &serving).await;
-        self.report(done);
-        self.site.judge.check_that_all_is_in_order().await;
-    }
-
-    async fn put_in_order(&mut self, with_disk: &[HostId], serving: &[HostId]) -> Result<()> {
-        self.try_repairs().await;
-        let with = |one: &HostId| {
-            let wanted = self.hosts[*one].incarnation();
-            Vec::from_iter(
-                serving.iter().copied().filter(|it| self.hosts[*it].incarnation() == wanted),
-            )
-        };
-        let good = match serving.iter().map(with).find(|side| 2 * side.len() > MEMBER_COUNT) {
-            Some(majority) => majority,
-            None => vec![self.recover_or_restore(with_disk).await?],
-        };
-        for host in (0..MEMBER_COUNT).filter(|host| !good.contains(host)) {
-            self.rejoin(host, good[0]).await?;
+        if site.bucket.is_down() && site.bucket.has_archive {
+            sleep(WITNESS_TIME).await;
         }
-        self.salvage(&self.hosts[good[0]]).await?;
-        self.backup = self.hosts[good[0]].take_image();
-        Ok(())
+        site.judge.check_that_nothing_lost_is_hidden().await;
+        self.try_repairs().await;
     }
 
     /// Tries `cluster repair` on members that are out of service. It must cost no key.
@@ -133,64 +143,6 @@ impl<'a> Operator<'a> {
                 let source = self.hosts[self.rng.usize(..MEMBER_COUNT)].node_id();
                 one.unless_crashed(one.node.repair(self.rng.bool().then_some(source))).await;
             }
-        }
-    }
-
-    /// Returns the only member of the new incarnation.
-    async fn recover_or_restore(&mut self, with_disk: &[HostId]) -> Result<HostId> {
-        let running = with_disk.iter().filter(|host| self.hosts[**host].running_node().is_some());
-        let chosen = self.rng.choice(Vec::from_iter(running)).or(with_disk.first()).copied();
-        for host in 0..MEMBER_COUNT {
-            self.site.stop(host).await;
-        }
-        let (host, disk) = (chosen.unwrap_or(0), chosen.map(|host| self.hosts[host].take_image()));
-        self.begin_incarnation(host, disk.as_ref()).await?;
-        Ok(host)
-    }
-
-    /// Runs `cluster recover` on `disk`, or else `backup restore`.
-    async fn begin_incarnation(&mut self, host: HostId, disk: Option<&DiskImage>) -> Result<()> {
-        self.note(if disk.is_some() { "recoveries" } else { "restores" }, host);
-        let (member, now) = (self.hosts[host].member(), self.hosts[host].clock.unix_millis());
-        let recovered = disk.unwrap_or(&self.backup).recovered(member, now, &mut self.rng)?;
-        self.site.insert_disk(host, &recovered);
-        self.site.start(host).await;
-        Ok(())
-    }
-
-    /// Moves the data directory of `host` aside, and lets it join the cluster of `member`.
-    async fn rejoin(&mut self, host: HostId, member: HostId) -> Result<()> {
-        self.note("disks moved aside", host);
-        self.site.stop(host).await;
-        self.kept.push(self.hosts[host].take_image());
-        self.site.insert_disk(host, &self.hosts[member].take_image().of_new_node(&mut self.rng));
-        self.site.start(host).await;
-        let joined = timeout(JOIN_TIMEOUT, self.site.world.enrol(host, MembershipStatus::Voter));
-        joined.await.with_context(|| format!("host {host} cannot join"))
-    }
-
-    /// Adds every key that `cluster salvage` lists, and then deletes the kept directories.
-    async fn salvage(&mut self, host: &Host) -> Result<()> {
-        while let Some(disk) = self.kept.pop() {
-            let theirs = disk.read()?.view;
-            let ours = served_view(host).await.context("the cluster does not serve")?;
-            for loss in ours.losses(&theirs) {
-                let add = Operation::SalvageKey(ours.salvage_command(&theirs, &loss.key));
-                propose_patiently(host, add).await?;
-                self.site.world.increment_counter("keys salvaged");
-            }
-        }
-        Ok(())
-    }
-
-    fn note(&self, what: &'static str, host: HostId) {
-        self.site.world.increment_counter(what);
-        self.site.world.trace_event(format!("{what}: host {host}"));
-    }
-
-    fn report(&self, done: Result<()>) {
-        if let Err(error) = done {
-            self.site.judge.violation(format!("a runbook fails: {error:#}"));
         }
     }
 }

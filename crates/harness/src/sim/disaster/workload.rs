@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use fastrand::Rng;
-use keystead_state::CLUSTER_VERSION;
-use keystead_state::proto;
+use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_state::proto::command::Operation;
-use keystead_types::KeyId;
+use keystead_state::{CLUSTER_VERSION, Revocation, View, proto};
+use keystead_types::{AccountId, KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin};
 use tokio::time::sleep;
 
+use super::change::Change;
 use super::judge::served_view;
 use super::site::Site;
-use crate::sim::commands::create_account;
-use crate::sim::fault_schedule::MEMBER_COUNT;
-use crate::sim::host::RunningNode;
+use crate::sim::commands::{access_key_of, create_account};
+use crate::sim::host::{Host, RunningNode};
 use crate::sim::key_commands::{KEY_OWNER, create_key, key_id, propose, propose_patiently};
 use crate::sim::world::World;
 
@@ -22,35 +22,126 @@ const SCHEDULER_INTERVAL: Duration = Duration::from_secs(1);
 /// Clients schedule the deletion of one key in this many.
 const DOOMED_ONE_IN: u8 = 10;
 
-/// Raises the cluster version, schedules the deletion of a key, and waits until all members have it.
+/// Raises the cluster version, schedules the deletion of a key, and starts the archive and the backups.
 pub(super) async fn prepare(site: &Site) -> Result<()> {
-    let raise = Operation::RaiseVersion(proto::RaiseVersion { version: CLUSTER_VERSION });
-    let account = create_account(KEY_OWNER).operation.context("a command without an operation")?;
-    for operation in [raise, account, create_key(key_id(0)), schedule_deletion(key_id(0), 7)] {
-        propose_patiently(&site.world.hosts[0], operation).await?;
+    let first = &site.members()[0];
+    let view = served_view(first).await.context("the new Region does not serve")?;
+    for key in view.domain_keys() {
+        site.world.cluster.keyring.add_domain_key(key.epoch, &key.wrapped)?;
     }
-    for host in &site.world.hosts[..MEMBER_COUNT] {
-        served_view(host).await.context("a member of the new Region does not serve")?;
+    let raise = Operation::RaiseVersion(proto::RaiseVersion { version: CLUSTER_VERSION });
+    let key = create_wrapped_key(&site.world, key_id(0))?;
+    for operation in [raise, new_account(KEY_OWNER)?, key, schedule_deletion(key_id(0), 7)] {
+        propose_patiently(first, operation).await?;
+    }
+    for host in site.members() {
+        site.bucket.start_archiving(host);
+        let view = served_view(host).await.context("a member of the new Region does not serve")?;
+        site.bucket.add_backup(host, view)?;
     }
     Ok(())
 }
 
-/// Creates keys through random nodes: in bursts, or so slowly that the cluster is idle.
-pub(super) async fn create_keys(site: &Site, mut rng: Rng) {
-    let longest_pause_ms = [300, 2000, 10_000][rng.usize(0..3)];
-    for key in (1..).map(key_id) {
+/// Makes changes through random nodes: in bursts, or so slowly that the cluster is idle.
+pub(super) async fn make_changes(site: &Site, mut rng: Rng) -> Result<()> {
+    let longest_pause_ms = [600, 2000, 10_000][rng.usize(0..3)];
+    loop {
         sleep(Duration::from_millis(rng.u64(5..longest_pause_ms))).await;
         let Some((id, _)) = site.world.random_running_node(&mut rng) else { continue };
-        let host = &site.world.hosts[id];
-        site.judge.note_request(key, id);
-        let Ok(index) = propose(host, create_key(key)).await else { continue };
-        site.world.trace_event(format!("key {key} at index {index} through host {id}"));
-        site.judge.note_acknowledged(key, index, id);
-        if rng.u8(..DOOMED_ONE_IN) == 0 {
-            // Whether this is done or not, the key must stay.
-            let _ = propose(host, schedule_deletion(key, rng.u32(7..=30))).await;
+        if !site.is_idle.get() {
+            make_change(site, &site.world.hosts[id], &mut rng).await?;
         }
     }
+}
+
+/// Creates a key or an access key, or revokes one, if the host serves.
+pub(super) async fn make_change(site: &Site, host: &Host, rng: &mut Rng) -> Result<()> {
+    let Some(view) = served_view(host).await else { return Ok(()) };
+    let number = site.last_number.get() + 1;
+    site.last_number.set(number);
+    let revocation = match rng.u8(..10) {
+        0 => {
+            // Nothing depends on whether this is done.
+            let _ = propose(host, new_account(number)?).await;
+            return Ok(());
+        }
+        1..4 => rng.choice(possible_revocations(&view)),
+        _ => None,
+    };
+    let change = revocation.unwrap_or(Change::KeyCreated(key_id(number.into())));
+    if let Change::KeyCreated(key) = change {
+        site.judge.note_request(key, host.id);
+    }
+    let Ok(index) = propose(host, operation_for(&site.world, change)?).await else { return Ok(()) };
+    site.world.trace_event(format!("{change} at index {index} through host {}", host.id));
+    site.plan_judge.note_acknowledged(change);
+    let Change::KeyCreated(key) = change else {
+        site.world.increment_counter("revocations acknowledged");
+        return Ok(());
+    };
+    site.judge.note_acknowledged(key, index, host.id);
+    if rng.u8(..DOOMED_ONE_IN) == 0 {
+        // Whether this is done or not, the key must stay.
+        let _ = propose(host, schedule_deletion(key, rng.u32(7..=30))).await;
+    }
+    Ok(())
+}
+
+fn possible_revocations(view: &View) -> Vec<Change> {
+    let enabled = view.all_keys(None).filter(|key| key.state == KeyState::Enabled);
+    let mut found = Vec::from_iter(enabled.map(|key| Change::KeyDisabled(key.id)));
+    let deletions = view.accounts().map(|account| Change::AccessKeyDeleted(account.id.number()));
+    found.extend(deletions.filter(|deletion| !deletion.is_in(view)));
+    found.sort();
+    found
+}
+
+/// Returns the change that repeats a line of the command's list. The workload has no sessions.
+pub(super) fn parse_revocation(revocation: &Revocation) -> Option<Change> {
+    match revocation.kind {
+        "key" => revocation.name.parse().ok().map(Change::KeyDisabled),
+        "access key" => {
+            let account = revocation.name.trim_start_matches(char::is_alphabetic);
+            account.parse().ok().map(Change::AccessKeyDeleted)
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn operation_for(world: &World, change: Change) -> Result<Operation> {
+    Ok(match change {
+        Change::KeyCreated(key) => create_wrapped_key(world, key)?,
+        Change::KeyDisabled(key) => {
+            Operation::DisableKey(proto::DisableKey { key: Some(key.into()) })
+        }
+        Change::AccessKeyDeleted(account) => Operation::DeleteAccessKey(proto::DeleteAccessKey {
+            account,
+            user: String::new(),
+            access_key_id: access_key_of(account),
+        }),
+    })
+}
+
+fn new_account(number: u64) -> Result<Operation> {
+    create_account(number).operation.context("a command without an operation")
+}
+
+/// The material is real, because a salvage unwraps it.
+fn create_wrapped_key(world: &World, key: KeyId) -> Result<Operation> {
+    let mut operation = create_key(key);
+    if let Operation::CreateKey(proto::CreateKey { material: Some(record), .. }) = &mut operation {
+        let binding = MaterialBinding {
+            account: AccountId::from_number(KEY_OWNER).context("an invalid account")?,
+            key_id: key,
+            material_id: MaterialId::new(record.id[..].try_into()?),
+            spec: KeySpec::SymmetricDefault,
+            usage: KeyUsage::EncryptDecrypt,
+            origin: Origin::AwsKms,
+        };
+        let material = KeyMaterial::generate(binding.spec)?;
+        record.wrapped = world.cluster.keyring.wrap_material(&binding, &material)?;
+    }
+    Ok(operation)
 }
 
 /// Proposes the deletion of each key whose date the clocks have reached. `apply` decides.
