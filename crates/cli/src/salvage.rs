@@ -83,7 +83,9 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     }
     let (added, left) = (chosen.len(), losses.len() - chosen.len());
     eprint_line(&format!("Added: {added}. Still missing: {left}."));
-    eprint_line("Keys arrive disabled and without grants. Repeat the revocations yourself.");
+    eprint_line(
+        "Keys arrive disabled, unpublished and without grants. Repeat the revocations yourself.",
+    );
     Ok(())
 }
 

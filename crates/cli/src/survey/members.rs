@@ -78,7 +78,7 @@ impl<'a> Members<'a> {
                 ),
                 Answer::Failed(problem) => problem,
             };
-            let is_own = self.config.cluster.advertise.as_ref() == Some(&address);
+            let is_own = self.own_address().as_ref() == Some(&address);
             if !(is_own && matches!(problem, Problem::NoAnswer(_))) {
                 survey.unread.push(Unread::new(
                     SourceKind::Member,
@@ -90,11 +90,16 @@ impl<'a> Members<'a> {
         unheard
     }
 
+    fn own_address(&self) -> Option<String> {
+        let listening = self.config.peer_addr.map(|address| address.to_string());
+        self.config.cluster.advertise.clone().or(listening)
+    }
+
     fn addresses(&self, survey: &Survey) -> BTreeSet<String> {
         let mut found = BTreeSet::from_iter(self.config.cluster.seeds.iter().cloned());
         // A node that serves knows its members, but its backup does not name them.
         if survey.local_node().is_some_and(|node| node.serves) {
-            found.extend(self.config.cluster.advertise.clone());
+            found.extend(self.own_address());
         }
         for (_, node) in survey.nodes() {
             let others = node.members.iter().filter(|member| member.id != node.id);

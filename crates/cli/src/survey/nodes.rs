@@ -136,7 +136,9 @@ fn add_data_dir(
         Ok(Contents::Nothing | Contents::NoState(_)) => return false,
         Ok(Contents::State(_, stopped)) => {
             if stopped.doubts.has_lost_data {
-                survey.notes.push(format!("{location} has lost the end of its log."));
+                survey.notes.push(format!(
+                    "warning: {location} has lost the end of its log, so the lists may have gaps."
+                ));
             }
             let source = Source::new(SourceKind::OldData, location, stopped.state.view());
             let mut history = History::new(stopped.state, source);
@@ -165,7 +167,7 @@ fn read_data_dir(
     is_needed: bool,
     root_keys: &mut KnownRootKeys<'_>,
 ) -> Result<Contents, Problem> {
-    let Some((node, _)) = inspect(dir).map_err(|error| problem_of(&error))? else {
+    let Some((node, doubts)) = inspect(dir).map_err(|error| problem_of(&error))? else {
         return Ok(Contents::Nothing);
     };
     if node.region != config.region {
@@ -180,7 +182,10 @@ fn read_data_dir(
         Access::ReadOnly => StoppedNode::read_copy(dir, &node, seal),
     };
     match read {
-        Ok(stopped) => Ok(Contents::State(node.node_id, Box::new(stopped))),
+        // A copy in memory does not know how far the log had reached.
+        Ok(stopped) => {
+            Ok(Contents::State(node.node_id, Box::new(StoppedNode { doubts, ..stopped })))
+        }
         Err(RecoveryError::NoState) => Ok(Contents::NoState(node)),
         Err(error) => Err(problem_of(&error)),
     }

@@ -106,7 +106,10 @@ impl<'a> KnownRootKeys<'a> {
             attempt.errors.extend(errors.iter().map(ToString::to_string));
         }
         if may_ask && !self.has_files && attempt.has_manual_seal() {
-            eprint_line(&escape_controls(&format!("{}.", attempt.failure(false))));
+            eprint_line(&escape_controls(&format!(
+                "{}. An empty line skips it.",
+                attempt.failure(false)
+            )));
             if let Some(seal) = self.ask(attempt)? {
                 return Ok(seal);
             }
@@ -120,7 +123,7 @@ impl<'a> KnownRootKeys<'a> {
 
     fn ask(&mut self, attempt: &mut Attempt<'_>) -> Result<Option<Seal>, String> {
         loop {
-            let secret = ask_optional_secret("Passphrase or share (an empty line skips it): ");
+            let secret = ask_optional_secret("Passphrase or share: ");
             let secret = secret.map_err(|error| format!("{error:#}"))?;
             let Some(secret) = secret.filter(|secret| !secret.is_empty()) else { return Ok(None) };
             let known_errors = attempt.errors.len();
