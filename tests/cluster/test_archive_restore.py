@@ -91,6 +91,10 @@ def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
     node.done("cluster", "salvage", archive, "--all", "--yes")
     assert opens(kms, blob) and len(kms.list_keys()["Keys"]) == 3
 
+    # The next restore knows that the first archive's end was given up, although that has a revocation.
+    await_archived(node)
+    assert encrypt(restore(lose_site(cluster), cluster.place), key)
+
 
 def test_nothing_is_skipped_without_the_operators_word(cluster, kms):
     [node], keys, files = cluster.nodes, [], []
@@ -142,24 +146,38 @@ def test_only_the_new_seal_opens_the_segments_after_root_rotate(cluster, kms, tm
     await_archived(node)
     lose_site(cluster)
     seal_file(node).unlink()
-    assert "needs a seal from after" in refusal(node, cluster.place, "--secret-file", old)
+    said = refusal(node, cluster.place, "--secret-file", old)
+    assert "needs a seal from after" in said and "passphrase" in said and "damaged" not in said
     kms = restore(node, cluster.place, "--secret-file", new)
     assert all(opens(kms, blob) for blob in blobs)
 
 
-def test_a_drill_writes_beside_the_original_and_is_not_taken_for_it(cluster, kms):
+def test_a_drill_writes_nothing_and_replaces_nothing(cluster, kms):
     [node], [archive] = cluster.nodes, cluster.place.glob("archive-*")
     drill = cluster.add(2, {"cluster": {"seeds": []}}).configure()
-    of_drill = restore(drill, cluster.place)
+    new_key(restore(drill, cluster.place, "--drill"))
+    own = new_key(node.restart().client())
+    await_archived(node)
+    incarnation = drill.status()["Incarnation"]
+    assert drill.stop() == 0
+    assert list(cluster.place.glob("archive-*")) == [archive]
+    assert not list(cluster.place.parent.rglob(f"*{incarnation}*"))
+    restored = restore(lose_site(cluster), cluster.place)
+    assert [one["KeyId"] for one in restored.list_keys()["Keys"]] == [own]
+
+
+def test_a_restore_beside_the_original_is_not_taken_for_it(cluster, kms):
+    [node], [archive] = cluster.nodes, cluster.place.glob("archive-*")
+    other = cluster.add(2, {"cluster": {"seeds": []}}).configure()
+    theirs = new_key(restore(other, cluster.place))
     own = new_key(kms)
     await_archived(node)
-    for _ in range(10):
-        new_key(of_drill)
-    await_archived(drill)
-    node.restart()
+    await_archived(other)
     lose_site(cluster)
-    assert str(archive) in refusal(node, cluster.place).partition("Name one")[2]
-    assert [one["KeyId"] for one in restore(node, archive).list_keys()["Keys"]] == [own]
+    assert own in refusal(node, cluster.place)
+    assert theirs in refusal(node, archive)
+    restored = restore(node, archive, "--choose-this-state")
+    assert [one["KeyId"] for one in restored.list_keys()["Keys"]] == [own]
 
 
 def test_a_newer_backup_is_preferred_to_an_archive_that_was_turned_off(cluster):
