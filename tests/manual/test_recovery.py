@@ -58,6 +58,7 @@ def test_regions(configured, text):
     eu.run(fail_over, answers=["yes"])
 
 
+@pytest.mark.runs("docs/recover.md", "Run it")
 @pytest.mark.runs("docs/archive.md", "What a loss would cost")
 @pytest.mark.runs("docs/archive-restore.md", "Restore everything", "Stop earlier")
 def test_the_archive(configured, text):
@@ -74,6 +75,7 @@ def test_the_archive(configured, text):
     machine.background[-1].wait()
     now = machine.run("sleep 1; date -u +%FT%TZ").strip()
     [earlier], [everything] = text(page, "Stop earlier"), text(page, "Restore everything")
-    for commands in earlier.replace("2026-12-24T18:00:00Z", now), everything:
+    [recover] = text("docs/recover.md", "Run it")
+    for commands in recover, earlier.replace("2026-12-24T18:00:00Z", now), everything:
         machine.run(f"rm -r {DATA}/*")
         machine.follow(commands, answers=["yes"])
