@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use keystead_storage::{Location, S3Location, Storage};
-use keystead_types::UnixMillis;
+
+use crate::backup_name::{is_dated_ahead, parse_creation_time};
 
 /// A destination for copies of backups: a directory or an S3 bucket.
 #[derive(Debug, Clone)]
@@ -17,12 +18,14 @@ pub struct CopyDestination {
 }
 
 /// The names of the backups at one destination.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct CopyListing {
     /// The backups that this cluster wrote, oldest first.
     pub owned: Vec<String>,
     /// Backups that this cluster may have written, but whose writer cannot be verified.
     pub possibly_owned: Vec<String>,
+    /// The backups of other clusters.
+    pub foreign: Vec<String>,
     /// Why `owned` still has a backup beyond the retention count.
     pub removal_failure: Option<String>,
 }
@@ -125,20 +128,6 @@ impl fmt::Display for CopyDestination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.location)
     }
-}
-
-/// Parses the creation time from the start of a backup's name: `2026-12-22T163500Z`.
-pub fn parse_creation_time(name: &str) -> Option<SystemTime> {
-    let (day, time) = name.split_once('Z')?.0.split_once('T')?;
-    let time = [time.get(..2)?, time.get(2..4)?, time.get(4..)?].join(":");
-    let made: UnixMillis = format!("{day}T{time}Z").parse().ok()?;
-    Some(SystemTime::UNIX_EPOCH + Duration::from_millis(made.0))
-}
-
-/// Whether a backup was named by a clock that was far ahead of this one. It is older than it looks.
-pub fn is_dated_ahead(name: &str) -> bool {
-    let latest = keystead_region::clock::now().plus(UnixMillis::DAY_MS);
-    parse_creation_time(name) > Some(SystemTime::UNIX_EPOCH + Duration::from_millis(latest.0))
 }
 
 #[cfg(test)]

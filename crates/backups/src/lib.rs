@@ -1,14 +1,18 @@
 //! The copies of the state that a node keeps: scheduled backups and the archive.
+//!
+//! Scheduled backups, their copies and the archive's bases share one loop (`upkeep`) and one rule for
+//! what goes (`retention`).
 #![forbid(unsafe_code)]
 
 pub mod archive;
-pub mod backup_copies;
-pub mod backup_folder;
-mod backup_owner;
-pub mod backup_search;
+pub mod backup_name;
+pub mod drill;
+mod retention;
+mod test_outcome;
+mod upkeep;
 pub mod destination;
 pub mod maintenance;
 pub mod restore_check;
 pub mod schedule;
-pub mod scheduled_backups;
+pub mod scheduled;
 pub mod state_copies;

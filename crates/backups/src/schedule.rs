@@ -1,15 +1,17 @@
 //! The settings of a node's scheduled backups, and the test restore that verifies each backup.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use arc_swap::ArcSwapOption;
 
-use super::destination::CopyDestination;
+use crate::destination::CopyDestination;
+use crate::retention::RetentionRule;
+use crate::test_outcome::TestOutcome;
 
 /// The extension of the file with check values for a backup's keys. A successful test restore
 /// deletes the file, so a backup that still has one is unverified.
@@ -29,23 +31,40 @@ pub struct Schedule {
     pub last_removal_failure: Arc<ArcSwapOption<String>>,
 }
 
+/// Why a test restore has not passed.
+pub(crate) struct TestFailure {
+    /// Whether the files are at fault, so that a new backup helps.
+    pub is_damage: bool,
+    pub error: io::Error,
+}
+
+impl From<io::Error> for TestFailure {
+    fn from(error: io::Error) -> Self {
+        Self { is_damage: false, error }
+    }
+}
+
 impl Schedule {
-    /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
-    pub fn run_test_restore(&self, backup: &Path) -> io::Result<()> {
-        self.rehearse(backup)?;
-        fs::remove_file(backup.with_extension(SAMPLES_EXTENSION))
+    pub(crate) fn retention_rule(&self) -> RetentionRule {
+        RetentionRule { keep: self.keep_count, min_distance: Duration::ZERO }
     }
 
-    /// Runs the child process for a backup, or for the location of an archive.
-    pub(crate) fn rehearse(&self, backup: &Path) -> io::Result<()> {
+    /// Runs a test restore in a child process, so that it cannot affect the node. The last argument is
+    /// the path of a backup, or the location of an archive.
+    pub(crate) async fn rehearse(&self, arguments: Vec<OsString>) -> Result<(), TestFailure> {
         let mut command = Command::new("/proc/self/exe");
-        command.args(&self.test_restore_args).arg(backup).stdin(Stdio::null());
-        let output = command.output()?;
+        command.args(&self.test_restore_args).args(arguments).stdin(Stdio::null());
+        let running = tokio::task::spawn_blocking(move || command.output());
+        let output = running.await.map_err(io::Error::from)??;
         if output.status.success() {
             return Ok(());
         }
         let said = String::from_utf8_lossy(&output.stderr);
-        let last = said.trim_end().lines().next_back().unwrap_or_default().to_owned();
-        Err(io::Error::other(format!("it could not be restored on trial: {last}")))
+        let last_line = said.trim_end().lines().next_back();
+        let cause = last_line.map_or_else(|| output.status.to_string(), str::to_owned);
+        Err(TestFailure {
+            is_damage: matches!(TestOutcome::from_report(&output.stdout), TestOutcome::Damaged),
+            error: io::Error::other(format!("it could not be restored on trial: {cause}")),
+        })
     }
 }

@@ -6,8 +6,8 @@ use keystead_lifecycle::recovery::leftover_data;
 use keystead_region::region::RegionServer;
 use keystead_state::MaterialDeletion;
 
-use crate::backup_folder::BackupDir;
 use crate::maintenance::MaintenanceSettings;
+use crate::scheduled::BackupDir;
 
 /// Lists this node's copies of the state that may still hold key material that was deleted:
 /// older backups, archives that begin earlier, and all data that a recovery left behind.

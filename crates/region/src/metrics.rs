@@ -262,7 +262,11 @@ fn describe_activity() {
     );
     describe_gauge!(
         "keystead_archive_failing",
-        "1 if the last write, test or retention in a place of the archive has failed."
+        "1 if the last write, test, survey or retention in a place of the archive has failed, or the place has another history."
+    );
+    describe_gauge!(
+        "keystead_archive_other_histories",
+        "Other histories of this cluster in a place of the archive that need an operator's decision."
     );
     describe_gauge!(
         "keystead_archive_withheld_materials",

@@ -67,12 +67,19 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     if let Some(folder) = &maintenance.data_dir {
         set_disk_gauges("data", folder);
     }
+    // A drill stores nothing on purpose, which is no reason for an alert.
+    if view.lineage().is_drill() {
+        return;
+    }
     for place in maintenance.archive.iter().flat_map(|archive| &archive.places) {
         let (status, labels) = (place.status(), [("place", place.location.clone())]);
         gauge!("keystead_archive_lag_seconds", &labels).set(status.lag());
         gauge!("keystead_archive_unarchived_entries", &labels)
             .set(status.unarchived_entries(&view) as f64);
-        gauge!("keystead_archive_failing", &labels).set(u8::from(!status.failures.is_empty()));
+        gauge!("keystead_archive_failing", &labels)
+            .set(u8::from(!status.failures(&view).is_empty()));
+        gauge!("keystead_archive_other_histories", &labels)
+            .set(status.conflicts(&view).len() as f64);
     }
     if let Some(schedule) = &maintenance.backups {
         gauge!("keystead_backup_interval_seconds").set(schedule.interval);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
 use keystead_backups::maintenance::MaintenanceSettings;
-use keystead_backups::{archive, backup_copies, scheduled_backups};
+use keystead_backups::{archive, drill, scheduled};
 use keystead_cloudtrail::{CloudTrail, DeliveryOptions};
 use keystead_kms::{Kms, KmsOptions};
 use keystead_lifecycle::cluster::Enrolment;
@@ -77,8 +77,17 @@ impl ServedRegion {
         let issuer_keys = FileJwksStore { keyring, data_dir };
         let backups = async {
             let Some(schedule) = &maintenance.backups else { return };
-            let copies = backup_copies::run_copies(server, schedule);
-            tokio::join!(scheduled_backups::run_backups(server, schedule), copies);
+            scheduled::run(server, schedule).await;
+        };
+        let other_regions = async {
+            if drill::is_drill(server.node()).await {
+                tracing::info!(
+                    "this cluster is a drill: it writes no backups, no archive and no audit records \
+                     to any place, and talks to no other Region"
+                );
+            } else {
+                self.peer_exchange.clone().run().await;
+            }
         };
         // A task of its own, so that no other work delays a segment. It ends with this function.
         let mut archiving = tokio::task::JoinSet::new();
@@ -98,7 +107,7 @@ impl ServedRegion {
             server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),
             backups,
             key_stores::run(server, &self.kms.key_stores),
-            self.peer_exchange.clone().run()
+            other_regions
         );
     }
 }

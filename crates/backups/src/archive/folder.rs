@@ -5,7 +5,7 @@ use std::io;
 use keystead_crypto::random;
 use keystead_storage::{Storage, Versions};
 
-use super::names::{ArchiveId, BASES, BaseName, SEGMENTS};
+use super::names::{ArchiveId, BASES, BaseName, SEGMENTS, SegmentName};
 use super::segment::HEAD_BYTES;
 
 /// How many segments one listing returns.
@@ -52,11 +52,17 @@ impl ArchiveFolder {
     }
 
     pub(super) async fn page_of_segments(&self, after: &str) -> io::Result<Vec<String>> {
-        if after.is_empty() {
-            // The first page may be slow, because it passes the delete markers that retention left.
-            return self.list(SEGMENTS, after, PAGE).await;
-        }
         self.essential().list(SEGMENTS, after, PAGE).await
+    }
+
+    /// Lists the bases, and the segments from the oldest base on. That skips the delete markers that
+    /// retention has left in a versioned bucket.
+    pub(super) async fn retained_paths(&self) -> io::Result<Vec<String>> {
+        let mut paths = self.base_paths().await?;
+        let oldest = paths.iter().find_map(|path| BaseName::parse(path));
+        let after = SegmentName::prefix(oldest.map_or(0, |base| base.index));
+        paths.extend(self.list(SEGMENTS, &after, usize::MAX).await?);
+        Ok(paths)
     }
 
     pub(super) async fn base_paths(&self) -> io::Result<Vec<String>> {

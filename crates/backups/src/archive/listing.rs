@@ -45,7 +45,7 @@ impl Listing {
 
     pub async fn of_visible_files(folder: &ArchiveFolder) -> io::Result<Self> {
         let mut listing = Self::new(folder);
-        for path in folder.list("", "", usize::MAX).await? {
+        for path in folder.retained_paths().await? {
             listing.add_visible(path);
         }
         Ok(listing)

@@ -37,7 +37,7 @@ pub struct Retention {
 pub struct ArchivePlace {
     pub location: String,
     pub(super) retention: Retention,
-    pub(super) place: Storage,
+    pub(super) storage: Storage,
     status: Mutex<PlaceStatus>,
     read_hold: Mutex<Option<ReadHold>>,
     probing: tokio::sync::Mutex<()>,
@@ -60,7 +60,7 @@ impl Archive {
     pub async fn flush(&self, view: &View) {
         let is_behind = |place: &Arc<ArchivePlace>| {
             let status = place.lock();
-            status.unarchived_entries(view) > 0 && !status.failures.contains_key(&Work::Segments)
+            status.unarchived_entries(view) > 0 && !status.is_unavailable && !status.is_drill
         };
         let waiting = async {
             while self.places.iter().any(is_behind) {
@@ -73,10 +73,14 @@ impl Archive {
 
     /// Says what a loss of the site would cost now, at most.
     pub fn site_loss(&self, view: &View) -> String {
-        let statuses = self.places.iter().map(|place| place.status());
-        let (doubtful, sound): (Vec<_>, Vec<_>) = statuses.partition(|status| status.needs_base);
-        let Some((index, time)) = sound.iter().filter_map(|status| status.through).max() else {
-            return match doubtful.is_empty() {
+        let mut statuses: Vec<_> = self.places.iter().map(|place| place.status()).collect();
+        // A restore would find several histories, and this cluster may lack changes of the others.
+        if let Some(conflict) = statuses.iter().flat_map(|status| status.conflicts(view)).next() {
+            return format!("unknown: {conflict}");
+        }
+        statuses.retain(|status| status.damaged_through.is_none());
+        let Some((index, time)) = statuses.iter().filter_map(PlaceStatus::through).max() else {
+            return match statuses.len() == self.places.len() {
                 true => "unknown: this node has not found its archive in any place".to_owned(),
                 false => "unknown: the archive is damaged, and has no new base yet".to_owned(),
             };
@@ -91,12 +95,11 @@ impl Archive {
     pub fn copies_before(&self, view: &View, index: u64) -> Vec<String> {
         let mut found = Vec::new();
         for place in &self.places {
-            let survey = place.status().survey;
-            let earliest = survey.as_ref().map_or(Some(0), |survey| survey.earliest_index);
-            let own =
-                ArchiveId::of(view).filter(|_| earliest.is_none_or(|earliest| earliest < index));
-            found.extend(own.map(|id| place.folder(id).location));
-            found.extend(survey.into_iter().flat_map(|survey| survey.other_archives));
+            let status = place.status();
+            if status.earliest_index < index || status.other_archives.is_none() {
+                found.extend(ArchiveId::of(view).map(|id| place.folder(id).location));
+            }
+            found.extend(status.other_archives.unwrap_or_default());
         }
         found
     }
@@ -105,18 +108,18 @@ impl Archive {
 impl ArchivePlace {
     pub fn new(storage: Storage, retention: Retention) -> Arc<Self> {
         let location = storage.name().to_owned();
-        let place = storage.for_node();
+        let storage = storage.for_node();
         let (status, read_hold, probing) = Default::default();
-        Arc::new(Self { location, retention, place, status, read_hold, probing })
+        Arc::new(Self { location, retention, storage, status, read_hold, probing })
     }
 
     /// Lets the node's reads wait until the writer has asked this place, as a witness.
     pub fn hold_reads(&self, node: &Node) {
-        self.replace_read_hold(Some(node.hold_reads()));
+        *self.read_hold.lock().unwrap_or_else(PoisonError::into_inner) = Some(node.hold_reads());
     }
 
-    pub(super) fn replace_read_hold(&self, hold: Option<ReadHold>) {
-        *self.read_hold.lock().unwrap_or_else(PoisonError::into_inner) = hold;
+    pub(super) fn release_reads(&self) {
+        *self.read_hold.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     pub fn status(&self) -> PlaceStatus {
@@ -124,49 +127,62 @@ impl ArchivePlace {
     }
 
     pub fn folder(&self, id: ArchiveId) -> ArchiveFolder {
-        ArchiveFolder::new(self.place.clone(), format!("{id}/"), id)
+        ArchiveFolder::new(self.storage.clone(), format!("{id}/"), id)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, PlaceStatus> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn has_failed(&self, work: Work) -> bool {
-        self.lock().failures.contains_key(&work)
+    pub(super) fn is_base_due(&self, view: &View) -> bool {
+        let status = self.lock();
+        if status.damaged_through.is_some() {
+            return true;
+        }
+        let Some(bases) = &status.bases else { return false };
+        let newest = bases.iter().rfind(|base| base.index <= view.applied_index());
+        let age = newest.map(|base| Duration::from_millis(base.time.0.abs_diff(view.clock().0)));
+        age.is_none_or(|age| age >= self.retention.base_interval)
     }
 
     /// Keeps the result of some work for the status, and logs when failures begin and end.
-    pub(super) fn report<T>(&self, work: Work, result: io::Result<T>) -> Option<T> {
-        let place = &self.location;
-        match &result {
-            Err(error) => {
-                if self.lock().failures.insert(work, error.to_string()).is_none() {
-                    tracing::error!(place, %work, %error, "work on the archive failed");
-                }
-            }
-            Ok(_) => {
-                if self.lock().failures.remove(&work).is_some() {
-                    tracing::info!(place, %work, "work on the archive succeeds again");
-                }
-            }
+    pub(super) fn report(&self, work: Work, failure: Option<&io::Error>) {
+        if !self.lock().note_result(work, failure.map(ToString::to_string)) {
+            return;
         }
-        result.ok()
+        let place = &self.location;
+        if let Some(error) = failure {
+            tracing::error!(place, %work, %error, "work on the archive failed");
+        } else {
+            tracing::info!(place, %work, "work on the archive succeeds again");
+        }
+    }
+
+    /// Notes whether the place takes segments, and returns that.
+    pub(super) fn report_segments(&self, result: &io::Result<()>) -> bool {
+        self.lock().is_unavailable = result.is_err();
+        self.report(Work::Segments, result.as_ref().err());
+        result.is_ok()
     }
 
     async fn probe(self: Arc<Self>) -> Result<(), ()> {
         let asked_at = Instant::now();
         let _turn = self.probing.lock().await;
-        if self.has_failed(Work::Segments) {
+        if self.lock().is_drill {
+            return Ok(());
+        }
+        if self.lock().is_unavailable {
             return Err(());
         }
         if self.lock().answered_at.is_some_and(|at| asked_at < at + PROBE_INTERVAL) {
             return Ok(());
         }
         // The place has no such folder, so the answer is short.
-        let listed = timeout(PROBE_TIMEOUT, self.place.list(BASES, "", 1)).await;
+        let listed = timeout(PROBE_TIMEOUT, self.storage.list(BASES, "", 1)).await;
         let listed = listed.map(|answer| answer.map_err(io::Error::from));
         if let Err(error) = listed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            return self.report(Work::Segments, Err(error)).ok_or(());
+            self.report_segments(&Err(error));
+            return Err(());
         }
         self.lock().answered_at = Some(Instant::now());
         Ok(())

@@ -5,48 +5,77 @@ use std::fmt;
 use std::time::Duration;
 
 use keystead_state::View;
+use keystead_state::proto::Tenure;
 use keystead_types::UnixMillis;
 use tokio::time::Instant;
 
-use super::names::BaseName;
+use super::conflict::{HistoryConflict, OtherHistories};
+use super::names::{BaseName, SegmentName};
 
 const MAX_NOTED_CHANGES: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Work {
+pub(super) enum Work {
     Segments,
     Bases,
     Retention,
     TestRestore,
     Verification,
     Comparison,
+    Survey,
+}
+
+/// The last segment of the cluster's own history.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct End {
+    pub segment: SegmentName,
+    pub time: UnixMillis,
+    pub tenure: Option<Tenure>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct PlaceStatus {
-    /// The log index and the time up to which the place has the changes.
-    pub through: Option<(u64, UnixMillis)>,
-    pub failures: BTreeMap<Work, String>,
     pub restored_at: Option<Instant>,
+    pub(super) end: Option<End>,
     pub(super) answered_at: Option<Instant>,
-    pub(super) survey: Option<Survey>,
-    /// Whether the next base is due at once, because a restore from the last one may fail.
-    pub(super) needs_base: bool,
-    /// Log indexes of changes after `through`, and when this node saw them.
+    /// Whether the last attempt to find the end, or to write a segment, has failed.
+    pub(super) is_unavailable: bool,
+    pub(super) is_drill: bool,
+    /// A restore may fail until the place has a base after this log index.
+    pub(super) damaged_through: Option<u64>,
+    /// Whether a segment beyond the end cannot be verified.
+    pub(super) has_stray_segment: bool,
+    /// In order; `None` until they are listed.
+    pub(super) bases: Option<Vec<BaseName>>,
+    /// No file has the state or the command of an earlier log index.
+    pub(super) earliest_index: u64,
+    /// The locations of the other incarnations' archives; `None` until they are listed.
+    pub(super) other_archives: Option<Vec<String>>,
+    pub(super) others: OtherHistories,
+    /// The last error of each kind of work. These are for people, and steer nothing.
+    errors: BTreeMap<Work, String>,
+    /// Log indexes of changes after the end, and when this node saw them.
     changes: VecDeque<(u64, Instant)>,
 }
 
-/// What the last listing has found.
-#[derive(Debug, Clone)]
-pub(super) struct Survey {
-    pub bases: Vec<BaseName>,
-    /// The earliest log index whose state or command is in any file.
-    pub earliest_index: Option<u64>,
-    /// The archives of the cluster's other incarnations.
-    pub other_archives: Vec<String>,
-}
-
 impl PlaceStatus {
+    /// Returns the log index and the time up to which the place has the changes.
+    pub fn through(&self) -> Option<(u64, UnixMillis)> {
+        self.end.map(|end| (end.segment.last, end.time))
+    }
+
+    /// Returns the other histories in this place that need an operator's decision.
+    pub fn conflicts(&self, view: &View) -> Vec<HistoryConflict> {
+        self.others.conflicts(view)
+    }
+
+    /// Describes everything that is wrong, the conflicts included.
+    pub fn failures(&self, view: &View) -> Vec<String> {
+        let errors = self.errors.iter().map(|(work, why)| format!("{work}: {why}"));
+        let conflicts = self.conflicts(view).into_iter();
+        errors.chain(conflicts.map(|why| format!("{}: {why}", Work::Comparison))).collect()
+    }
+
     /// Returns the age of the oldest change that the place is not known to have. It counts from the
     /// start of the node at most.
     pub fn lag(&self) -> Duration {
@@ -58,11 +87,37 @@ impl PlaceStatus {
     }
 
     pub fn oldest_base(&self) -> Option<UnixMillis> {
-        Some(self.survey.as_ref()?.bases.first()?.time)
+        Some(self.bases.as_ref()?.first()?.time)
     }
 
     pub(super) fn through_index(&self) -> u64 {
-        self.through.map_or(0, |(index, _)| index)
+        self.end.map_or(0, |end| end.segment.last)
+    }
+
+    /// Returns the end, unless the writer fails at present.
+    pub(super) fn working_end(&self) -> Option<End> {
+        self.end.filter(|_| !self.is_unavailable)
+    }
+
+    pub(super) fn is_answering(&self) -> bool {
+        self.answered_at.is_some() && !self.is_unavailable
+    }
+
+    /// Returns whether the work has begun to fail, or has ceased to.
+    pub(super) fn note_result(&mut self, work: Work, error: Option<String>) -> bool {
+        match error {
+            Some(error) => self.errors.insert(work, error).is_none(),
+            None => self.errors.remove(&work).is_some(),
+        }
+    }
+
+    /// Notes a base that this node has written.
+    pub(super) fn note_base(&mut self, base: BaseName) {
+        self.damaged_through = None;
+        if let Some(bases) = &mut self.bases {
+            bases.push(base);
+            bases.sort_unstable();
+        }
     }
 
     pub(super) fn behind_since(&self) -> Option<Instant> {
@@ -78,9 +133,10 @@ impl PlaceStatus {
         self.changes.push_back((index, merged.map_or_else(Instant::now, |(_, at)| at)));
     }
 
-    pub(super) fn note_end(&mut self, through: Option<(u64, UnixMillis)>) {
-        (self.through, self.answered_at) = (through, Some(Instant::now()));
-        self.restored_at = through.and(self.restored_at);
+    pub(super) fn note_end(&mut self, end: Option<End>) {
+        self.end = end;
+        self.answered_at = Some(Instant::now());
+        self.restored_at = end.and(self.restored_at);
         let through = self.through_index();
         self.changes.retain(|(index, _)| *index > through);
     }
@@ -95,6 +151,7 @@ impl fmt::Display for Work {
             Self::TestRestore => "test restore",
             Self::Verification => "verification",
             Self::Comparison => "comparison",
+            Self::Survey => "survey",
         })
     }
 }

@@ -40,7 +40,7 @@ async fn archived(changes: u64) -> Archived {
             };
             server.propose_system_checked(Operation::CreateAccount(create)).await.unwrap();
             while place.status().unarchived_entries(&server.view()) > 0
-                || bases::is_due(&place, &server.view())
+                || place.is_base_due(&server.view())
             {
                 sleep(Duration::from_millis(10)).await;
             }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use keystead_admin_api::proto;
 use keystead_backups::archive::ArchivePlace;
-use keystead_backups::backup_folder::backup_ages;
 use keystead_backups::destination::CopyStatus;
+use keystead_backups::scheduled::backup_ages;
 use keystead_state::View;
 use tonic::Status;
 
@@ -22,6 +22,10 @@ pub(super) async fn describe(
     let copies = Vec::from_iter(schedule.copy_destinations.iter().map(|place| place.status()));
     let (archive, view) = (region.maintenance.archive.as_ref(), region.server.view());
     let site_loss = match (archive, copies.iter().filter_map(|it| it.newest_backup_age).min()) {
+        _ if view.lineage().is_drill() => "all changes of this drill, which stores none".to_owned(),
+        (Some(_), _) if region.server.node().fork().is_some() => {
+            "unknown: this node has stopped, because its cluster has another history".to_owned()
+        }
         (Some(_), _) if region.server.node().leader().is_none() => {
             "unknown: this node has no leader, and may lack changes".to_owned()
         }
@@ -53,13 +57,13 @@ fn archive_to_proto(place: &ArchivePlace, view: &View) -> proto::ArchivePlace {
     let status = place.status();
     proto::ArchivePlace {
         place: place.location.clone(),
-        through_index: status.through.map(|(index, _)| index),
-        through_ms: status.through.map(|(_, time)| time.0),
+        through_index: status.through().map(|(index, _)| index),
+        through_ms: status.through().map(|(_, time)| time.0),
         unarchived_entries: status.unarchived_entries(view),
         lag_ms: millis(status.lag()),
         oldest_base_ms: status.oldest_base().map(|time| time.0),
         restored_age_ms: status.restored_at.map(|at| millis(at.elapsed())),
-        failures: status.failures.iter().map(|(work, why)| format!("{work}: {why}")).collect(),
+        failures: status.failures(view),
     }
 }
 

@@ -5,26 +5,20 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use keystead_crypto::keyring::Keyring;
 use keystead_lifecycle::backup::proto::{self, LogEntry, SegmentHeader};
-use keystead_raft::{CommittedEntry, Landmark, Node};
-use keystead_state::proto::ConfirmArchived;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Command, View, required_version};
-use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use keystead_raft::{CommittedEntry, Landmark};
+use keystead_state::View;
+use keystead_storage::ErrorKind;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::bases::{self, BaseEvent};
-use super::end::{Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT, End, EndSearch};
-use super::folder::random_id;
-use super::names::{ArchiveId, BaseName, SegmentName};
-use super::segment;
-use super::settings::ArchivePlace;
-use super::status::Work;
+use super::archiver::{Archiver, IDLE_POLL_INTERVAL, POLL_INTERVAL};
+use super::bases;
+use super::end::EndSearch;
+use crate::archive::folder::random_id;
+use crate::archive::names::{BaseName, SegmentName};
+use crate::archive::segment;
+use crate::archive::status::End;
 
-/// How long a place that does not answer delays the start of a node.
-const WITNESS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The least time between two segments of the leader, unless key material waits.
 const SEGMENT_INTERVAL: Duration = Duration::from_millis(500);
 /// The least time between two segments that have only bookkeeping.
@@ -34,11 +28,13 @@ const PATIENCE: Duration = Duration::from_millis(1000);
 const PATIENCE_STEP: Duration = Duration::from_millis(200);
 /// Other members wait this many times as long before they write bookkeeping or a base.
 const LONG_PATIENCE: u32 = 4;
-const RETRY_DELAY: Duration = Duration::from_millis(250);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// A round lists before it reads or writes, and a store may refuse only the latter. So after a few
+/// refusals, a round takes the time that the store is owed for two requests, and leaves some to others.
+const REFUSED_ROUND: Duration = Duration::from_secs(15);
+const QUICK_REFUSED_ROUNDS: u32 = 3;
 
-struct Writer<'a> {
+pub struct Writer<'a> {
     archiver: &'a Archiver<'a>,
     search: EndSearch,
     end: Option<End>,
@@ -50,111 +46,61 @@ struct Writer<'a> {
     has_gap: bool,
     /// A base that is written, while the segment after it is not.
     unlinked_base: Option<(BaseName, Arc<View>)>,
-    base_events: mpsc::Sender<BaseEvent>,
-    end_found: &'a Notify,
+    /// How many rounds in a row the store has refused.
+    refused_rounds: u32,
 }
 
-/// Asks a place as a witness, and then keeps the archive there.
-pub fn write_forever<'a>(
-    node: &'a Node,
-    keyring: &'a Keyring,
-    place: &'a ArchivePlace,
-) -> BoxFuture<'a, ()> {
-    Box::pin(async move {
-        let folder = place.folder(wait_for_quorum(node).await);
-        let (archiver, end_found) = (Archiver { node, keyring, place, folder }, Notify::new());
-        let (base_events, events) = mpsc::channel(1);
-        let mut writer = Writer {
-            archiver: &archiver,
+impl<'a> Writer<'a> {
+    pub fn new(archiver: &'a Archiver<'a>) -> Self {
+        Self {
+            archiver,
             search: EndSearch::default(),
             end: None,
             advanced_at: Instant::now(),
             next_segment_at: Instant::now(),
             has_gap: false,
             unlinked_base: None,
-            base_events,
-            end_found: &end_found,
-        };
-        tokio::join!(
-            limit_wait_for_witness(node, place),
-            note_changes(node, place),
-            writer.run(),
-            bases::keep_bases(&archiver, events),
-            confirm_archived_material(node, place, &end_found),
-        );
-    })
-}
-
-async fn wait_for_quorum(node: &Node) -> ArchiveId {
-    loop {
-        let view = node.barrier_despite_holds(Instant::now() + BARRIER_TIMEOUT).await;
-        if let Some(id) = view.ok().and_then(|view| ArchiveId::of(&view)) {
-            return id;
-        }
-        sleep(BARRIER_RETRY_DELAY).await;
-    }
-}
-
-async fn limit_wait_for_witness(node: &Node, place: &ArchivePlace) {
-    sleep(WITNESS_TIMEOUT).await;
-    if place.lock().answered_at.is_none() && node.fork().is_none() {
-        let place = &place.location;
-        tracing::warn!(
-            place,
-            "serving without a comparison with the archive, which does not answer"
-        );
-    }
-    place.replace_read_hold(None);
-}
-
-/// Notes the times of changes, also while the writer waits for the place.
-async fn note_changes(node: &Node, place: &ArchivePlace) {
-    let mut view = node.view();
-    loop {
-        place.lock().note_change(view.last_change_index());
-        let index = view.applied_index();
-        drop(view);
-        sleep(POLL_INTERVAL).await;
-        view = node.view_after(index).await;
-    }
-}
-
-/// Lets the key material serve that the place has.
-async fn confirm_archived_material(node: &Node, place: &ArchivePlace, end_found: &Notify) {
-    loop {
-        let _ = timeout(IDLE_POLL_INTERVAL, end_found.notified()).await;
-        let through = place.lock().through_index();
-        if !place.lock().needs_base && node.view().strict_archive().waits_for(through) {
-            let operation = Operation::ConfirmArchived(ConfirmArchived { through });
-            let command = Command {
-                principal: "system".into(),
-                authorised_at: u64::MAX,
-                version: required_version(&operation),
-                operation: Some(operation),
-                ..Command::default()
-            };
-            // If this fails, the material still waits in the next round.
-            let _ = node.propose(command).await;
+            refused_rounds: 0,
         }
     }
-}
 
-impl Writer<'_> {
-    async fn run(&mut self) {
-        let Archiver { node, place, .. } = self.archiver;
-        while node.fork().is_none() {
-            if place.report(Work::Segments, self.write_if_due().await).is_some() {
-                self.wait_until_due().await;
-            } else {
-                sleep(RETRY_DELAY).await;
-            }
+    pub async fn run(&mut self) {
+        loop {
+            self.write_once().await;
+            self.wait_until_due().await;
         }
+    }
+
+    /// Writes what is due. After a failure, it waits until the next attempt may follow.
+    pub async fn write_once(&mut self) {
+        let began = Instant::now();
+        let result = self.write_if_due().await;
+        match result.as_ref().err().and_then(ErrorKind::of) {
+            Some(ErrorKind::Refused | ErrorKind::Throttled) => self.refused_rounds += 1,
+            _ => self.refused_rounds = 0,
+        }
+        if !self.archiver.place.report_segments(&result) {
+            sleep(RETRY_DELAY).await;
+        }
+        if self.refused_rounds > QUICK_REFUSED_ROUNDS {
+            sleep_until(began + REFUSED_ROUND).await;
+        }
+    }
+
+    pub async fn find_end(&mut self) -> io::Result<()> {
+        let end = self.search.find(self.archiver, self.end).await?;
+        self.set_end(end);
+        self.archiver.handover().wants_search = false;
+        Ok(())
     }
 
     async fn wait_until_due(&self) {
         let Archiver { node, place, .. } = self.archiver;
-        while !place.has_failed(Work::Segments) {
+        while !place.lock().is_unavailable && !self.archiver.handover().wants_search {
             let (view, now) = (node.view(), Instant::now());
+            if self.archiver.handover().wants_state {
+                self.offer_state(&view);
+            }
             let due = self.due_at(&view).unwrap_or(now + IDLE_INTERVAL);
             if due <= now {
                 return;
@@ -174,8 +120,11 @@ impl Writer<'_> {
     fn due_at(&self, view: &View) -> Option<Instant> {
         let Archiver { node, place, .. } = self.archiver;
         let last = self.end.map_or(0, |end| end.segment.last);
-        if view.applied_index() <= last || node.has_diverged() {
+        if view.applied_index() <= last || node.has_diverged() || node.fork().is_some() {
             return None;
+        }
+        if self.archiver.handover().wants_state {
+            return Some(self.advanced_at);
         }
         let patience = self.patience();
         if view.last_change_index() <= last {
@@ -210,13 +159,11 @@ impl Writer<'_> {
     }
 
     async fn write_if_due(&mut self) -> io::Result<()> {
-        let Archiver { node, place, .. } = self.archiver;
+        let node = self.archiver.node;
         // The leader looks, too: a place that was emptied or replaced no longer has the known end.
-        let end = self.search.find(self.archiver, self.end).await?;
-        self.set_end(end);
-        place.replace_read_hold(None);
+        self.find_end().await?;
         let view = node.view();
-        if !self.is_due(&view) || node.fork().is_some() {
+        if !self.is_due(&view) {
             return Ok(());
         }
         if let Some(end) = self.end
@@ -242,20 +189,30 @@ impl Writer<'_> {
         self.write_segment(last, entries.into_iter().map(convert).collect(), None, &view).await?;
         if last == view.applied_index() {
             self.next_segment_at = began + SEGMENT_INTERVAL;
-            if bases::is_due(self.archiver.place, &view) {
-                // If the queue is full, the next segment asks again.
-                let _ = self.base_events.try_send(BaseEvent::Due(view));
+            let is_wanted = self.archiver.handover().wants_state;
+            if is_wanted || self.archiver.place.is_base_due(&view) {
+                self.offer_state(&view);
             }
         }
         Ok(())
     }
 
+    /// Offers a state for the next base, if the archive ends with it.
+    fn offer_state(&self, view: &Arc<View>) {
+        let is_at_end = self.end.is_some_and(|end| end.segment.last == view.applied_index());
+        if is_at_end && !self.archiver.node.has_diverged() {
+            let mut handover = self.archiver.handover();
+            handover.wants_state = false;
+            handover.state = Some(Arc::clone(view));
+            self.archiver.base_offered.notify_one();
+        }
+    }
+
     async fn start_from_base(&mut self, view: Arc<View>) -> io::Result<()> {
+        let folder = self.archiver.folder.essential();
         let (base, view) = match self.unlinked_base.clone() {
-            Some((base, view)) if self.archiver.folder.bases().await?.contains(&base) => {
-                (base, view)
-            }
-            _ => (bases::write_base(self.archiver, Arc::clone(&view)).await?, view),
+            Some((base, view)) if folder.bases().await?.contains(&base) => (base, view),
+            _ => (bases::write_base(self.archiver, &folder, Arc::clone(&view)).await?, view),
         };
         self.unlinked_base = Some((base, Arc::clone(&view)));
         let is_first = self.end.is_none();
@@ -264,8 +221,8 @@ impl Writer<'_> {
             let place = &self.archiver.place.location;
             tracing::warn!(place, "found no archive in this place, and started one");
         }
-        // If the queue is full, retention follows the next base.
-        let _ = self.base_events.try_send(BaseEvent::Written(base));
+        self.archiver.handover().written_base = Some(base);
+        self.archiver.base_offered.notify_one();
         Ok(())
     }
 
@@ -301,7 +258,7 @@ impl Writer<'_> {
             last_tenure: view.lineage().last_tenure().copied(),
         };
         folder.write(&header.path, segment::encode(&header, entries, keyring)?).await?;
-        self.set_end(Some(End { segment: name, time }));
+        self.set_end(Some(End { segment: name, time, tenure: header.last_tenure }));
         Ok(())
     }
 
@@ -310,7 +267,7 @@ impl Writer<'_> {
             (self.end, self.advanced_at) = (end, Instant::now());
             (self.has_gap, self.unlinked_base) = (false, None);
         }
-        self.archiver.place.lock().note_end(end.map(|end| (end.segment.last, end.time)));
-        self.end_found.notify_one();
+        self.archiver.place.lock().note_end(end);
+        self.archiver.end_found.notify_one();
     }
 }

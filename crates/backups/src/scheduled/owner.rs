@@ -1,8 +1,7 @@
 //! Decides which scheduled backups this cluster wrote. Retention counts and removes only those.
 //!
-//! A backup is named `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the same
-//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. A backup's header says who wrote it. If
-//! the header cannot be read, for example without `s3:GetObject`, the ids in the name decide.
+//! A backup's header says who wrote it. If the header cannot be read, for example without
+//! `s3:GetObject`, the ids in the name decide.
 //!
 //! A restored or recovered cluster keeps the original cluster's id but does not own its backups.
 //! They may contain changes that the new cluster lacks, and the original may still be running.
@@ -12,11 +11,12 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::destination::parse_creation_time;
 use keystead_lifecycle::backup::Backup;
 use keystead_region::clock;
 use keystead_state::{ClockLeap, View};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
+
+use crate::backup_name::{BackupName, parse_creation_time, parse_name};
 
 /// How many bytes to read from the start of a backup to be sure of getting its whole header.
 pub(crate) const HEAD_BYTES: u64 = 256 << 10;
@@ -74,7 +74,7 @@ impl BackupOwner {
     /// Returns the file name for a copy of a backup. A `name` without ids gets this owner's ids.
     pub fn name_of_copy(&self, name: &str) -> String {
         match parse_name(&self.region, name) {
-            Some((time, None)) => self.format_name(time),
+            Some(BackupName { time, writer: None }) => self.format_name(time),
             _ => name.to_owned(),
         }
     }
@@ -86,15 +86,16 @@ impl BackupOwner {
 
     /// Whether the name says that another node wrote the backup.
     pub fn is_from_other_node(&self, name: &str) -> bool {
-        matches!(parse_name(&self.region, name), Some((_, Some(ids))) if ids.node != self.node)
+        let writer = parse_name(&self.region, name).and_then(|name| name.writer);
+        writer.is_some_and(|writer| writer.node != self.node)
     }
 
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
-    pub fn identify_writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> WrittenBy {
-        let named = parse_name(&self.region, name).and_then(|(_, ids)| ids);
+    pub fn identify_writer(&self, name: &str, head: Option<&[u8]>) -> WrittenBy {
+        let named = parse_name(&self.region, name).and_then(|name| name.writer);
         let by_name = named.map(|ids| self.classify_writer(ids.cluster, ids.incarnation));
         match (by_name, head) {
-            (None | Some(WrittenBy::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
+            (None | Some(WrittenBy::ThisCluster), Some(head)) => match Backup::open(head) {
                 Ok(backup) => {
                     self.classify_writer(backup.info().cluster, backup.info().incarnation)
                 }
@@ -113,30 +114,6 @@ impl BackupOwner {
     }
 }
 
-/// Splits a file name into its time and its writer's ids. Names of the old format have no ids.
-pub(crate) fn parse_name<'n>(
-    region: &Region,
-    name: &'n str,
-) -> Option<(&'n str, Option<WriterIds>)> {
-    parse_creation_time(name)?;
-    let name = name.strip_suffix(&format!("-{region}.backup"))?;
-    let (time, ids) = name.split_at(name.find('Z')? + 1);
-    if ids.is_empty() {
-        return Some((time, None));
-    }
-    let (ids, node) = ids.strip_prefix('-')?.rsplit_once('-')?;
-    let (cluster, incarnation) = ids.rsplit_once('-')?;
-    let number = |text: &str| u64::from_str_radix(text, 16).ok();
-    let (incarnation, node) = (Incarnation(number(incarnation)?), NodeId(number(node)?));
-    Some((time, Some(WriterIds { cluster: cluster.parse().ok()?, incarnation, node })))
-}
-
-pub(crate) struct WriterIds {
-    pub cluster: ClusterId,
-    incarnation: Incarnation,
-    node: NodeId,
-}
-
 pub(crate) fn read_head(path: &Path) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
@@ -148,8 +125,10 @@ pub(crate) fn file_names(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        if entry.file_type().is_ok_and(|kind| kind.is_file()) {
-            names.extend(entry.file_name().into_string());
+        match entry.file_type() {
+            Ok(kind) if kind.is_file() => names.extend(entry.file_name().into_string()),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
         }
     }
     Ok(names)

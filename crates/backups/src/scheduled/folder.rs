@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fmt, fs, io};
 
-use crate::schedule::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
-use keystead_storage::remove_if_exists;
 
-use crate::backup_owner::{
-    BackupOwner, WrittenBy, file_names, read_head, warn_about_foreign_backups,
-};
+use super::owner::{BackupOwner, WrittenBy, file_names, read_head, warn_about_foreign_backups};
+use crate::retention::Candidate;
+use crate::schedule::{SAMPLES_EXTENSION, Schedule};
 
+/// How often to look into the folder.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The backup directory, and the identity of the node that uses it.
@@ -56,27 +56,24 @@ impl BackupDir {
             .collect()
     }
 
-    /// Removes the cluster's oldest backups beyond the retention count. Never removes the backup
-    /// just written (`made`), the newest verified backup, or one that another member is testing.
-    pub fn remove_old(&self, made: &Path) -> io::Result<()> {
+    /// Lists the backups that retention counts, the newest first. This node has just written `made`.
+    pub fn candidates(&self, made: &Path) -> io::Result<Vec<Candidate<PathBuf>>> {
         let (mut own, others): (Vec<_>, Vec<_>) =
             self.list_newest_first()?.into_iter().partition(|file| self.is_from_this_cluster(file));
         warn_about_foreign_backups(&self.schedule.dir.display(), others.len());
         own.retain(|file| !self.owner.is_held(&file.name));
-        let mut result = Ok(());
-        let last_good = own.iter().position(|file| file.verified);
-        for (at, file) in own.iter().enumerate().skip(self.schedule.keep_count.max(1)) {
-            let in_test = !file.verified
+        let candidates = own.into_iter().map(|file| {
+            let is_under_test = !file.verified
                 && file.age < TEST_RESTORE_TIMEOUT
                 && self.owner.is_from_other_node(&file.name);
-            if Some(at) != last_good && file.path != made && !in_test {
-                match remove_if_exists(&file.path) {
-                    Ok(()) => drop(fs::remove_file(file.path.with_extension(SAMPLES_EXTENSION))),
-                    Err(error) => result = Err(io::Error::other(format!("{}: {error}", file.name))),
-                }
+            Candidate {
+                is_in_use: is_under_test || file.path == made,
+                name: file.path,
+                age: file.age,
+                has_passed_test: file.verified,
             }
-        }
-        result
+        });
+        Ok(candidates.collect())
     }
 
     /// Returns the cluster's newest backup. If `must_be_verified`, skips unverified backups.
@@ -91,7 +88,7 @@ impl BackupDir {
     }
 
     fn writer(&self, file: &BackupFile) -> WrittenBy {
-        self.owner.identify_writer(&file.name, &read_head(&file.path))
+        self.owner.identify_writer(&file.name, read_head(&file.path).ok().as_deref())
     }
 
     fn list_newest_first(&self) -> io::Result<Vec<BackupFile>> {
@@ -103,7 +100,7 @@ impl BackupDir {
         let (now, mut found) = (SystemTime::now(), Vec::new());
         for name in names.into_iter().filter(|name| self.owner.is_backup_name(name)) {
             let path = folder.join(&name);
-            // Look for the samples file before the backup. `remove_old` deletes the backup first,
+            // Look for the samples file before the backup. Retention deletes the backup first,
             // so a backup that is being removed never looks verified.
             let verified = !path.with_extension(SAMPLES_EXTENSION).exists();
             let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
@@ -119,9 +116,9 @@ impl BackupDir {
     }
 }
 
-pub(crate) fn report_removal_failure(place: &dyn fmt::Display, error: &str) {
+pub(crate) fn report_removal_failure(place: &dyn fmt::Display, error: &io::Error) {
     metrics::counter!("keystead_backup_removal_failures_total").increment(1);
-    tracing::warn!(%place, error, "cannot remove an old backup");
+    tracing::warn!(%place, %error, "cannot remove an old backup");
 }
 
 pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {

@@ -1,0 +1,21 @@
+//! The tasks that a node runs for one place of the archive.
+//!
+//! The `witness` comes first, and decides whether the node serves. Then the `writer` appends segments,
+//! `bases` writes, tests and removes bases, and the `survey` looks at the place once a minute.
+
+mod archiver;
+mod bases;
+mod branches;
+mod end;
+mod incarnations;
+mod listing;
+mod service;
+mod strict;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod witness;
+mod writer;
+
+pub use service::{run_archive, write_forever};
+pub use strict::follow_strict_setting;

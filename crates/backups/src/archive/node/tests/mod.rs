@@ -1,0 +1,5 @@
+//! Runs real nodes against a faulty store, in paused time.
+
+mod faults;
+mod histories;
+mod site;

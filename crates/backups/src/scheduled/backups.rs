@@ -1,0 +1,194 @@
+//! Writes the scheduled backups, and tests each by a restore.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use keystead_lifecycle::backup;
+use keystead_region::clock;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_storage::remove_if_exists;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failure};
+use crate::restore_check::encode_samples;
+use crate::retention::{Candidate, RetentionRule, Selection};
+use crate::schedule::{SAMPLES_EXTENSION, Schedule};
+use crate::upkeep::{self, MAX_RETRY_DELAY, Removal, Series, Step, Writing};
+
+const PARTIAL_EXTENSION: &str = "part";
+/// Longer than a starting node waits for its archive.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// All work on files runs on blocking threads, because the folder may be on a server that hangs.
+struct Backups<'a> {
+    server: &'a Arc<RegionServer>,
+    schedule: &'a Schedule,
+    /// The backup that this node wrote last.
+    written: PathBuf,
+    written_at: Option<Instant>,
+    /// Whether that backup is damaged or gone, so that another test of it cannot pass.
+    needs_replacement: bool,
+}
+
+pub(super) async fn keep_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
+    let written = PathBuf::new();
+    let backups = Backups { server, schedule, written, written_at: None, needs_replacement: false };
+    upkeep::keep(backups, schedule.interval).await;
+}
+
+impl Backups<'_> {
+    fn folder(&self) -> io::Result<BackupDir> {
+        let folder = BackupDir::for_node(self.server, self.schedule);
+        folder.ok_or_else(|| io::Error::other("the Region is not initialised"))
+    }
+
+    async fn is_due(&self) -> bool {
+        let interval = self.schedule.interval;
+        // In a folder that cannot be listed, a backup always seems to be due.
+        if self.written_at.is_some_and(|at| at.elapsed() < interval.min(MAX_RETRY_DELAY)) {
+            return false;
+        }
+        let newest = backup_ages(self.server, self.schedule).await.unwrap_or_default().newest;
+        self.needs_replacement || newest.is_none_or(|age| age >= interval)
+    }
+}
+
+impl Series for Backups<'_> {
+    type Name = PathBuf;
+
+    fn rule(&self) -> RetentionRule {
+        self.schedule.retention_rule()
+    }
+
+    async fn write_if_due(&mut self) -> io::Result<Writing> {
+        if !self.is_due().await {
+            return Ok(Writing::NotDue);
+        }
+        let began = Instant::now();
+        let view = self.server.barrier(began + BARRIER_TIMEOUT).await.map_err(io::Error::other)?;
+        let server = Arc::clone(self.server);
+        let folder = self.folder()?;
+        self.written = spawn_blocking(move || create_backup(&folder, &server, &view)).await??;
+        self.written_at = Some(began);
+        self.needs_replacement = false;
+        Ok(Writing::Done)
+    }
+
+    async fn test(&mut self) -> io::Result<()> {
+        if let Err(failure) = self.schedule.rehearse(vec![self.written.clone().into()]).await {
+            let is_gone = matches!(tokio::fs::try_exists(&self.written).await, Ok(false));
+            self.needs_replacement = failure.is_damage || is_gone;
+            return Err(failure.error);
+        }
+        let samples = self.written.with_extension(SAMPLES_EXTENSION);
+        spawn_blocking(move || remove_if_exists(&samples)).await??;
+        tracing::info!(path = %self.written.display(), "scheduled backup verified by a test restore");
+        Ok(())
+    }
+
+    async fn candidates(&mut self) -> io::Result<Vec<Candidate<PathBuf>>> {
+        let folder = self.folder()?;
+        let written = self.written.clone();
+        spawn_blocking(move || folder.candidates(&written)).await?
+    }
+
+    async fn remove(&mut self, selection: Selection<PathBuf>) -> io::Result<Removal> {
+        let removing = spawn_blocking(move || {
+            let mut result = Ok(Removal::Done);
+            for path in selection.expired {
+                match remove_if_exists(&path) {
+                    Ok(()) => drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION))),
+                    Err(error) => {
+                        result = Err(io::Error::other(format!("{}: {error}", path.display())));
+                    }
+                }
+            }
+            result
+        });
+        removing.await?
+    }
+
+    fn report(&mut self, step: Step, failure: Option<&io::Error>) {
+        let folder = self.schedule.dir.display();
+        let text = failure.map(|error| Arc::new(error.to_string()));
+        match (step, failure) {
+            // A backup has succeeded only when it has passed its test.
+            (Step::Write, None) => {}
+            (Step::Test, None) => self.schedule.last_failure.store(None),
+            (Step::Write | Step::Test, Some(error)) => {
+                self.schedule.last_failure.store(text);
+                metrics::counter!("keystead_backup_failures_total").increment(1);
+                tracing::error!(%error, %folder, "scheduled backup failed");
+            }
+            (Step::Remove, None) => self.schedule.last_removal_failure.store(None),
+            (Step::Remove, Some(error)) => {
+                self.schedule.last_removal_failure.store(text);
+                report_removal_failure(&folder, error);
+            }
+        }
+    }
+
+    async fn pause(&mut self) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn create_backup(folder: &BackupDir, region: &RegionServer, view: &View) -> io::Result<PathBuf> {
+    let BackupDir { schedule, owner } = folder;
+    fs::create_dir_all(&schedule.dir)?;
+    let path = schedule.dir.join(owner.backup_name(clock::now()));
+    if fs::symlink_metadata(&path).is_ok() {
+        return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
+    }
+    if let Err(error) = write_backup(&path, region, view) {
+        // Remove the partial files, so that they do not keep the disk full.
+        drop(fs::remove_file(path.with_extension(PARTIAL_EXTENSION)));
+        drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
+        return Err(error);
+    }
+    tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
+    Ok(path)
+}
+
+/// Writes a backup, and a file of samples against which the test restore checks the keys.
+fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
+    fs::write(
+        path.with_extension(SAMPLES_EXTENSION),
+        encode_samples(region, view).map_err(io::Error::other)?,
+    )?;
+    let draft = path.with_extension(PARTIAL_EXTENSION);
+    let mut options = OpenOptions::new();
+    let file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
+    backup::write(view, region.node().status().term, region.keyring(), &file)?;
+    file.sync_all()?;
+    fs::rename(&draft, path)?;
+    // Sync the directory, so that the rename is durable too.
+    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+}
+
+/// Runs beside the loops, so that the ages keep growing while one of them hangs.
+pub(super) async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
+    loop {
+        for place in &schedule.copy_destinations {
+            let status = place.status();
+            if let Some(age) = status.newest_backup_age {
+                metrics::gauge!("keystead_backup_copied_age_seconds", "place" => status.location)
+                    .set(age);
+            }
+        }
+        let ages = backup_ages(server, schedule).await.unwrap_or_default();
+        if let Some(age) = ages.newest {
+            metrics::gauge!("keystead_backup_age_seconds").set(age);
+        }
+        if let Some(age) = ages.newest_verified {
+            metrics::gauge!("keystead_backup_restored_age_seconds").set(age);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
