@@ -20,6 +20,7 @@ from archive_sites import (
     settings,
 )
 from botocore.exceptions import ClientError
+from bucket import NAME, bucket
 from importing import import_material, make_material, new_external_key
 from node import eventually, features
 from sealing import away
@@ -114,6 +115,25 @@ def test_material_waits_on_a_member_without_the_setting_and_across_its_restart(t
                 node.configure().restart()
             await_withheld(plain, 0)
             assert kms.get_public_key(KeyId=new)["PublicKey"]
+
+
+def test_a_drill_creates_keys_and_stores_nothing(tmp_path):
+    credentials = {"AWS_ACCESS_KEY_ID": "storage", "AWS_SECRET_ACCESS_KEY": "storage"}
+    with (
+        bucket(tmp_path / "bucket") as storage,
+        archiving(tmp_path, environment=credentials, archive_before_use=True) as cluster,
+    ):
+        node = lose_site(cluster)
+        delivery = {"deliver_to": f"s3://{NAME}", "s3_endpoint": storage.endpoint, "s3_region": "a"}
+        node.own = {"audit": delivery}
+        before = set(tmp_path.rglob("*"))
+        kms = restore(node.configure(), cluster.place, "--drill")
+        assert opens(kms, encrypt(kms, new_key(kms)))
+        # Any other node delivers its audit records when it stops.
+        assert node.stop() == 0
+        assert set(tmp_path.rglob("*")) == before
+        assert node.output().count("this cluster is a drill") == 1
+        assert "not delivered" not in node.output()
 
 
 def test_a_replica_waits_for_the_archive_of_its_region(tmp_path):

@@ -45,12 +45,16 @@ impl PeerExchange {
         Ok(Between { from: from.bytes().to_vec(), to: peer.cluster.bytes().to_vec() })
     }
 
-    /// Signs a message with this Region's identity.
+    /// Signs a message with this Region's identity. A drill has the identity of the original, and must
+    /// not speak for it. Without a signature, it can neither open a session nor accept one.
     pub(super) fn sign<S: SignedMessage>(
         &self,
         view: &View,
         statement: &S,
     ) -> Result<Signed, ExchangeError> {
+        if view.lineage().is_drill() {
+            return Err(ExchangeError::Peer("a drill talks to no other Region".into()));
+        }
         let from = statement.addressing().map(|between| between.from.clone()).unwrap_or_default();
         let statement = statement.encode_to_vec();
         let signature = self
