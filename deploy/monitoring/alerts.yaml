@@ -10,7 +10,8 @@ groups:
           summary: Prometheus cannot reach {{ $labels.instance }}.
           runbook: >-
             Read the last lines of the node's log, which say why it stopped, and start it. If it runs, check that
-            listen.operations is reachable from Prometheus. Restart no other member meanwhile.
+            listen.operations is reachable from Prometheus. Restart no other member meanwhile. If its data is lost,
+            damaged or rolled back, keep every data directory, and run `keystead recover`.
 
       - alert: KeysteadNodeNotReady
         expr: keystead_ready == 0 unless keystead_sealed == 1 unless keystead_audit_failing == 1
@@ -20,7 +21,7 @@ groups:
           summary: "{{ $labels.instance }} runs but serves no requests."
           runbook: >-
             `keystead status` and /readyz name the reason: no quorum, or a node that has not joined or was removed.
-            A restart mends none of these.
+            A restart mends none of these. If it has lost its state, run `keystead recover`.
 
       - alert: KeysteadNodeSealed
         expr: keystead_sealed == 1
@@ -40,17 +41,16 @@ groups:
           summary: "{{ $labels.instance }} knows no leader."
           runbook: >-
             The node reaches no majority. Start the missing members with their disks, and check the network on port
-            9471. Use `keystead cluster recover` only if a majority of the disks is lost for good.
+            9471. If disks are lost, keep every data directory, and run `keystead recover`.
 
       - alert: KeysteadHistoryForked
         expr: keystead_history_forked == 1
         labels: {severity: critical}
         annotations:
-          summary: Disks were rolled back, and members have different histories. {{ $labels.instance }} serves no requests.
+          summary: The cluster was rolled back, or another one has replaced it. {{ $labels.instance }} serves no requests.
           runbook: >-
-            Keep every data directory. Compare the members' files `diverged-*.backup` with `keystead backup compare`.
-            Stop all members, and run `keystead cluster recover` on the one whose history shall go on. If
-            `keystead status` on any member names the archive, run `keystead backup restore` with that instead.
+            Keep every data directory, and run `keystead recover`. It shows the histories, and proposes the plan that
+            loses least.
 
       - alert: KeysteadStateDiverged
         expr: keystead_state_diverged == 1
@@ -173,8 +173,8 @@ groups:
         annotations:
           summary: Nodes from before and after a recovery or a restore run side by side.
           runbook: >-
-            `keystead status` names the incarnations. Stop the nodes of the one that you do not want,
-            keep their data directories, and add their keys with `keystead cluster salvage`.
+            Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
+            `keystead status` names the incarnations.
 
       - alert: KeysteadClockLeapt
         # A cluster may be off for a long weekend.
@@ -355,10 +355,19 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot write, test or shorten the archive in {{ $labels.place }}."
+          summary: "{{ $labels.instance }} has a fault with the archive in {{ $labels.place }}."
           runbook: >-
             `keystead backup schedule` shows the errors, and `keystead backup verify` with that place names damaged
             files. With `backup.archive_before_use`, no key can be created or rotated while no place takes segments.
+
+      - alert: KeysteadArchiveHasOtherHistory
+        expr: keystead_archive_other_histories > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.place }} has another history of the cluster of {{ $labels.instance }}."
+          runbook: >-
+            A copy, a former site or a successor may serve, with other keys and rights; `keystead backup schedule`
+            says which. Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
 
       - alert: KeysteadErasureLate
         expr: keystead_erasure_pending_seconds > keystead_erasure_limit_seconds

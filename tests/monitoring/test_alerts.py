@@ -106,6 +106,7 @@ FAULTS = [
     ("BackupCopyOld", {'backup_copied_age_seconds place="s3://b"': "7300x30"}),
     ("ArchiveBehind", {'archive_lag_seconds place="s3://b"': "0+60x30"}),
     ("ArchiveFails", {'archive_failing place="s3://b"': "1x30"}),
+    ("ArchiveHasOtherHistory", {'archive_other_histories place="s3://b"': "1x30"}),
     ("ErasureLate", {f"erasure_pending_seconds {R}": "3700x30"}),
     ("RegionUnreachable", LAG | {f"region_unreachable_seconds {PEER}": "0+60x30"}),
     ("RegionLags", LAG),
