@@ -20,6 +20,8 @@ mod s3;
 mod storage;
 #[cfg(any(test, feature = "testkit"))]
 pub mod testkit;
+#[cfg(test)]
+mod tests;
 mod versions;
 
 pub use directory::{DRAFT_SUFFIX, remove_if_exists};

@@ -17,7 +17,7 @@ use crate::location::S3Location;
 const TURN_INTERVAL: Duration = Duration::from_secs(5);
 /// A lane counts as refused after this many refusals in a row.
 const LASTING_REFUSALS: u32 = 3;
-/// How long a refusal slows other lanes. This must end, as the node may never use that lane again.
+/// How long a refused lane slows others after its last use. The node may never use it again.
 const SPREAD_TIME: Duration = Duration::from_secs(30);
 /// How often a waiting request checks whether the store works again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,6 +46,8 @@ struct Refusals {
     only_path: Option<String>,
     is_essential: bool,
     last_at: Instant,
+    /// When a request of the lane was last refused, or waited for its turn.
+    used_at: Instant,
     last_error: StorageError,
 }
 
@@ -99,6 +101,7 @@ impl Pace {
         }
         let cleared = async {
             while self.slows(call) {
+                self.note_waiting(call);
                 sleep(POLL_INTERVAL).await;
             }
         };
@@ -116,7 +119,7 @@ impl Pace {
             if *lane == own {
                 return refusals.apply_to(call.path);
             }
-            let spreads = refusals.is_essential && refusals.last_at.elapsed() < SPREAD_TIME;
+            let spreads = refusals.is_essential && refusals.used_at.elapsed() < SPREAD_TIME;
             spreads && refusals.are_lasting() && lane.location == own.location
         })
     }
@@ -135,6 +138,12 @@ impl Pace {
         }
     }
 
+    fn note_waiting(&self, call: Call<'_>) {
+        if let Some(refusals) = self.lock().lanes.get_mut(&call.lane()) {
+            refusals.used_at = Instant::now();
+        }
+    }
+
     fn count_refusal(&self, call: Call<'_>, error: &StorageError) {
         let lanes = &mut self.lock().lanes;
         let mut refusals = Refusals {
@@ -142,6 +151,7 @@ impl Pace {
             only_path: Some(call.path.to_owned()),
             is_essential: call.is_essential && call.operation != Operation::Read,
             last_at: Instant::now(),
+            used_at: Instant::now(),
             last_error: error.clone(),
         };
         if let Some(earlier) = lanes.remove(&call.lane()) {

@@ -96,7 +96,7 @@ pub(crate) async fn within<T>(
     request: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     timeout(limit, request).await.unwrap_or_else(|_| {
-        let message = format!("no answer within {} s", limit.as_secs());
+        let message = format!("timed out: no answer within {} s", limit.as_secs());
         Err(StorageError::new(ErrorKind::NoAnswer, message))
     })
 }
