@@ -39,10 +39,10 @@ def roll_back(cluster):
         (node.folder / "snapshot").rename(node.data)
 
 
-def await_verdict(node, may_serve=False):
+def await_verdict(node):
     def is_stopped():
         status, text = page(node, "readyz") or (None, "")
-        assert may_serve or status != 200
+        assert status != 200
         return "rolled back" in text
 
     eventually(is_stopped, PATIENCE_SECONDS, node.last_words)
@@ -73,7 +73,7 @@ def test_a_cluster_behind_its_archive_does_not_serve(tmp_path):
 
 
 @pytest.mark.parametrize("place", ["absent", "empty"])
-def test_a_witness_that_returns_late_still_stops_the_cluster(tmp_path, place):
+def test_a_witness_that_returns_late_raises_an_alert(tmp_path, place):
     with archiving(tmp_path) as cluster:
         [node] = cluster.nodes
         copy_disks(cluster)
@@ -91,12 +91,12 @@ def test_a_witness_that_returns_late_still_stops_the_cluster(tmp_path, place):
                 new_key(kms)
             else:
                 assert schedule(node)["LostWithSite"].startswith("unknown")
-        await_verdict(node, may_serve=True)
-        node.stop()
-        assert "backup restore" in node.run("cluster", "recover", "--yes").stderr
-        [archive] = cluster.place.glob("archive-*")
-        node.done("cluster", "recover", "--yes", "--choose-this-state")
-        assert lost in node.start().done("cluster", "salvage", archive)
+        until(node, lambda place: "another history" in str(place["Failures"]))
+        assert "keystead recover" in schedule(node)["LostWithSite"]
+        metric = f'keystead_archive_other_histories{{place="{cluster.place}"}}'
+        eventually(lambda: node.metric(metric) == 1, PATIENCE_SECONDS, node.last_words)
+        assert opens(kms, encrypt(kms, new_key(kms)))
+        assert lost not in {one["KeyId"] for one in kms.list_keys()["Keys"]}
 
 
 def test_a_file_without_a_proof_stops_no_cluster(tmp_path):
@@ -130,8 +130,8 @@ def test_the_segments_of_a_copy_do_not_stop_the_original_or_replace_its_keys(tmp
         until(node, lambda place: "another history" in str(place["Failures"]))
         keys |= {new_key(kms) for _ in range(60)}
         await_archived(node)
-        assert "another history" in refusal(lose_site(cluster), cluster.place)
-        kms = restore(node, cluster.place, "--skip-damaged")
+        assert "keystead recover" in refusal(lose_site(cluster), cluster.place)
+        kms = restore(node, cluster.place, "--skip-damaged", "--choose-this-state")
         assert {one["KeyId"] for one in kms.list_keys()["Keys"]} == keys
 
 

@@ -10,7 +10,7 @@ import pytest
 from archives import unpack
 from bucket import NAME, bucket
 from cluster import running
-from node import ROOT, Server, eventually
+from node import ACCOUNT, ROOT, Server, eventually
 
 PATIENCE_SECONDS = 90
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "storage", "AWS_SECRET_ACCESS_KEY": "storage"}
@@ -209,7 +209,8 @@ def test_the_backups_of_a_lost_cluster_stay(places, tmp_path, successor):
     shutil.rmtree(node.folder / "data")
     settings["backup"]["every"] = "1s"
     if successor == "new":
-        node.initialise()
+        options = ["--account", ACCOUNT, "--ignore-earlier-cluster"]
+        node.configure().run("cluster", "init", *options).check_returncode()
     else:
         node.run("backup", "restore", places.folder / name, "--yes").check_returncode()
     with started(node):

@@ -5,6 +5,7 @@ mod judge;
 mod store;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ struct Site {
     store: Store,
     judge: Judge,
     keys: RefCell<Vec<KeyId>>,
+    places: RefCell<BTreeMap<HostId, Arc<ArchivePlace>>>,
 }
 
 /// Runs one simulation of the archive on this thread.
@@ -49,7 +51,8 @@ pub fn run(seed: u64, steps: usize) -> Result<Report> {
         let (world, store) = (World::new(seed, MEMBER_COUNT)?, Store::new(rng(0)));
         world.bootstrap().await?;
         let judge = Judge::new(Arc::clone(&world), store.clone(), seed % 2 == 1);
-        let site = Site { world, store, judge, keys: RefCell::default() };
+        let site =
+            Site { world, store, judge, keys: RefCell::default(), places: RefCell::default() };
         site.prepare().await?;
         let story = async {
             tokio::select! {
@@ -61,6 +64,9 @@ pub fn run(seed: u64, steps: usize) -> Result<Report> {
             }
             if seed % 8 < 2 {
                 site.count_quiet_writes().await?;
+            }
+            if seed % 4 == 2 {
+                site.let_a_follower_find_damage().await?;
             }
             site.roll_all_disks_back(rng(5)).await
         };
@@ -101,6 +107,7 @@ impl Site {
         let place = ArchivePlace::new(self.store.storage(), RETENTION);
         let keyring = Arc::clone(&self.world.cluster.keyring);
         place.hold_reads(&running.node);
+        self.places.borrow_mut().insert(host, Arc::clone(&place));
         tokio::spawn(async move {
             running.unless_crashed(write_forever(&running.node, &keyring, &place)).await
         });
@@ -244,6 +251,43 @@ impl Site {
         Ok(())
     }
 
+    /// Only one follower archives, and no client changes anything.
+    async fn let_a_follower_find_damage(&self) -> Result<()> {
+        HOSTS.for_each(|host| self.world.crash(host));
+        for host in HOSTS {
+            self.world.start_node(host).await;
+        }
+        self.wait_until_all_serve().await?;
+        let follower = (self.world.leader().context("no leader")? + 1) % MEMBER_COUNT;
+        self.start_writer(follower);
+        sleep(RETENTION.base_interval).await;
+        let damaged = self.store.newest_base().context("no base")?;
+        self.store.invert(&damaged);
+        sleep(RETENTION.base_interval * 2).await;
+        ensure!(self.store.newest_base().as_ref() > Some(&damaged), "no base follows the damage");
+        self.store.invert(&damaged);
+        HOSTS.filter(|host| *host != follower).for_each(|host| self.start_writer(host));
+        self.wait_until_all_serve().await
+    }
+
+    /// A cluster that has begun to serve is not stopped by the archive, also when a member restarts.
+    async fn alert_and_keep_serving(&self) -> Result<()> {
+        let removals = self.store.lock().removals;
+        sleep(RETENTION.base_interval * 2).await;
+        self.world.crash(1);
+        self.start(1).await;
+        sleep(RETENTION.base_interval * 2).await;
+        for host in HOSTS {
+            let view = self.served_view(host, Duration::from_secs(5)).await;
+            let view = view.with_context(|| format!("the archive has stopped host {host}"))?;
+            let conflicts = self.places.borrow()[&host].status().conflicts(&view);
+            ensure!(!conflicts.is_empty(), "host {host} does not alert");
+        }
+        ensure!(self.store.lock().removals == removals, "files of another history were removed");
+        self.world.increment_counter("rollbacks found out");
+        Ok(())
+    }
+
     async fn roll_all_disks_back(&self, mut rng: Rng) -> Result<()> {
         let (hosts, lost) = (&self.world.hosts[HOSTS], key_id(0));
         let images = Vec::from_iter(hosts.iter().map(|host| host.take_image()));
@@ -265,7 +309,7 @@ impl Site {
                 propose_patiently(&hosts[0], create_key(key_id(u128::MAX - number))).await?;
             }
             self.store.lock().outage = None;
-            sleep(Duration::from_secs(2)).await;
+            return self.alert_and_keep_serving().await;
         }
         for host in HOSTS.cycle().take(MEMBER_COUNT * 20) {
             let view = self.served_view(host, Duration::from_secs(2)).await;

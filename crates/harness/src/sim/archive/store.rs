@@ -49,6 +49,17 @@ impl Store {
         Self(Arc::new(Mutex::new(Contents { rng: None, outage: None, ..self.lock().clone() })))
     }
 
+    pub(super) fn newest_base(&self) -> Option<String> {
+        self.lock().objects.keys().rfind(|path| path.contains("/bases/")).cloned()
+    }
+
+    /// Damages an object, if it is there. A second call mends it.
+    pub(super) fn invert(&self, path: &str) {
+        if let Some(bytes) = self.lock().objects.get_mut(path) {
+            *bytes = bytes.iter().map(|byte| !byte).collect();
+        }
+    }
+
     pub(super) fn lock(&self) -> MutexGuard<'_, Contents> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
