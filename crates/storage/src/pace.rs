@@ -116,8 +116,8 @@ impl Pace {
     pub fn slows(&self, call: Call<'_>) -> bool {
         let own = call.lane();
         self.lock().lanes.iter().any(|(lane, refusals)| {
-            if *lane == own {
-                return refusals.apply_to(call.path);
+            if *lane == own && refusals.apply_to(call.path) {
+                return true;
             }
             let spreads = refusals.is_essential && refusals.used_at.elapsed() < SPREAD_TIME;
             spreads && refusals.are_lasting() && lane.location == own.location
