@@ -171,6 +171,46 @@ def test_no_manifest_can_replace_a_secret():
     assert rule == {"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}
 
 
+@pytest.mark.parametrize(
+    ("recovery", "running", "mounted", "arguments"),
+    [
+        (
+            {"step": "plan", "sources": ["s3://b", "upload"], "claims": ["old"]},
+            [1, 2, 3, 4],
+            [0],
+            "recover --plan --from=s3://b --from=/upload/backup --from=/mnt/claims/old",
+        ),
+        (
+            {"step": "recover", "choose": "h1", "drill": True, "noSalvage": True},
+            [1, 2, 3, 4],
+            [0],
+            "recover --yes --choose=h1 --drill --no-salvage",
+        ),
+        ({"step": "join", "fromPod": "keystead-1"}, [1], [0, 2, 3, 4], "recover --yes"),
+        ({"fromPod": "keystead-1"}, [], [1], "cluster recover --yes"),
+        (
+            {"fromBackup": "/b", "until": "T", "chooseThisState": True, "skipDamaged": True},
+            [],
+            [0],
+            "backup restore /b --yes --until=T --choose-this-state --skip-damaged",
+        ),
+    ],
+)
+def test_jobs_get_the_volumes_of_stopped_pods(everything, recovery, running, mounted, arguments):
+    chart = render(**EVERYTHING, recovery=recovery)
+    assert pod(chart) == pod(everything)
+    spec = chart.one("StatefulSet", "keystead")["spec"]
+    first = spec.get("ordinals", {"start": 0})["start"]
+    assert list(range(first, first + spec["replicas"])) == running
+    jobs = [it["spec"]["template"]["spec"] for it in chart.objects if it["kind"] == "Job"]
+    for job, number in zip(jobs, mounted, strict=True):
+        claim = {"claimName": f"data-keystead-{number}"}
+        assert {"name": "data", "persistentVolumeClaim": claim} in job["volumes"]
+        container = container_of(job, "recover")
+        assert container["args"] == arguments.split()
+        subprocess.run(["bash", "-n", *container["command"][1:]], check=True)
+
+
 def test_values_stay_text(everything):
     assert settings(everything)["seal"]["pkcs11_token"] == ODD
     assert settings(everything)["otlp"] == {"endpoint": "http://collector:4318"}
@@ -272,7 +312,10 @@ def test_it_has_the_tested_alerts_and_dashboard(everything):
         ({"audit": {"s3": {"region": "eu-west-1"}}}, "require audit.s3.url"),
         ({"recovery": {"fromPod": "other-0"}}, "must be one of"),
         ({"recovery": {"fromPod": "a", "fromBackup": "s3://b"}}, "not both"),
-        ({"recovery": {"fromBackup": "upload", "chooseThisState": True}}, "only for"),
+        ({"recovery": {"fromPod": "keystead-0", "drill": True}}, "drill is not for"),
+        ({"recovery": {"step": "recover", "until": "2026"}}, "until is not for"),
+        ({"recovery": {"choose": "h1"}}, "without recovery.step"),
+        ({"recovery": {"step": "plan", "sources": ["upload", "upload"]}}, "one upload"),
         ({"podLabels": {"app.kubernetes.io/name": "a"}}, "podLabels"),
         ({"backup": {"every": "1d"}}, "every"),
         ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "name"),

@@ -26,6 +26,11 @@ def decrypt(blob):
     return reply["Plaintext"].decode()
 
 
+def disable_key_of(blob):
+    kms = boto3.client("kms")
+    kms.disable_key(KeyId=kms.decrypt(CiphertextBlob=base64.b64decode(blob))["KeyId"])
+
+
 def enable_keys():
     kms = boto3.client("kms")
     for key in kms.list_keys()["Keys"]:

@@ -6,6 +6,7 @@ import json
 import time
 
 import pytest
+from advice import follow_advice, job_log, upload
 from namespace import CHART, PODS, VERSION
 from pages import blocks
 from releases import THIRD
@@ -21,9 +22,6 @@ METRICS = r"exec 3<>/dev/tcp/localhost/9472; printf 'GET /metrics HTTP/1.0\r\n\r
 WITHOUT_UPGRADES = """helm() {
     shift
     command helm template "$@" --skip-tests | kubectl apply -f -
-    if [[ "$*" == *--wait-for-jobs* ]]; then
-        kubectl wait job/keystead-recover --for=condition=Complete --timeout 3m
-    fi
 }
 """
 
@@ -244,8 +242,13 @@ def test_a_copy_in_another_namespace_does_not_disturb_the_original(new_namespace
     assert here.voters() == voters and here.call("decrypt", blob) == "old"
 
 
-@pytest.mark.runs("docs/helm-runbooks.md", "Restore from a file")
+@pytest.mark.runs("docs/helm-runbooks.md", "Salvage keys")
 def test_the_cluster_comes_back_from_a_file(here):
+    def restore():
+        apply(here, "--set recovery.fromBackup=upload")
+        upload(here, "monday.keystead")
+        return job_log(here)
+
     blob = install(here)
     follow(here, "Back up")
     here.lose(PODS)
@@ -253,18 +256,17 @@ def test_the_cluster_comes_back_from_a_file(here):
     file = here.folder / "monday.keystead"
     whole = file.read_bytes()
     file.write_bytes(whole[:-20])
-    assert "continues from" not in follow(here, "Restore from a file")
+    assert "continues from" not in restore()
     assert here.get("job keystead-recover")["status"]["failed"] == 1
     here.sh("kubectl delete job keystead-recover --cascade=foreground")
 
     file.write_bytes(whole)
-    assert "continues from" in follow(here, "Restore from a file")
-    here.await_ready()
+    assert "continues from" in follow_advice(here, restore(), WITHOUT_UPGRADES)
+    follow(here, "Salvage keys")
     assert here.call("decrypt", blob) == "old"
     assert sorted(here.voters()) == PODS
 
 
-@pytest.mark.runs("docs/helm-runbooks.md", "Keep the state of each pod", "Salvage keys")
 def test_no_key_of_a_fork_is_lost(here):
     blobs, archive = [install(here)], snapshot(here)
     scale(here, 3)
@@ -279,18 +281,12 @@ def test_no_key_of_a_fork_is_lost(here):
     listings = [f"kubectl exec {pod} -- ls /var/lib/keystead" for pod in PODS]
     here.until(lambda: all(".backup\n" in here.attempt(it).stdout for it in listings))
 
-    follow(here, "Keep the state of each pod")
-    apply(here, "--set recovery.fromPod=keystead-1")
-    here.sh("kubectl wait job/keystead-recover --for=condition=Failed --timeout 3m")
-    assert "--choose-this-state" in here.sh("kubectl logs job/keystead-recover")
-    here.sh("kubectl delete job keystead-recover --cascade=foreground")
-    here.write_values(recovery={"chooseThisState": True})
-    assert "You have chosen this state" in follow(here, "Recover from one volume")
-    here.await_ready()
-    assert [here.call("decrypt", blob) == "old" for blob in blobs] == [True, False, True]
-
-    compare = "cluster salvage /dev/stdin --output json <kept/keystead-2/diverged-*.backup"
-    assert len(json.loads(here.operate(compare))["Missing"]) == 1
-    follow(here, "Salvage keys")
+    here.until(lambda: follow(here, "Recover").count("taken itself out of service") == 3)
+    assert "recovery.choose=" in follow_advice(here, follow(here, "Recover"), WITHOUT_UPGRADES)
+    assert sorted(here.call("decrypt", blob) for blob in blobs) == [
+        "DisabledException",
+        "old",
+        "old",
+    ]
     here.call("enable_keys")
     assert [here.call("decrypt", blob) for blob in blobs] == ["old"] * 3

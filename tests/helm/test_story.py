@@ -69,5 +69,5 @@ def test_a_trial(here):
     assert '"Enabled"' in here.sh(DESCRIBE)
 
     here.lose(PODS, ["data", "audit"])
-    here.until(lambda: all("recovery.fromBackup" in here.logs(pod) for pod in PODS))
+    here.until(lambda: all("keystead recover" in here.logs(pod) for pod in PODS))
     assert here.ready_pods() == []

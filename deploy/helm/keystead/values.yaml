@@ -82,8 +82,23 @@ backup:
   # Whether new key material serves only when the archive has it.
   archiveBeforeUse: false
 
-# While fromBackup or fromPod is set, the pods are stopped, and a Job recovers the cluster.
+# If state is lost, run `keystead recover --plan` in a pod. It prints the upgrades that set these values.
 recovery:
+  # `recover` stops the first pod, and runs `keystead recover` on its volume. `plan` does so with --plan, and changes no data.
+  # `join` follows a recovery, and sets the old data of the other pods aside. All need an image of 0.5.0 or later.
+  step: ""
+  # The history to go on with, as the plan names it.
+  choose: ""
+  # Further sources: s3://BUCKET/PREFIX, a path in the Job, or `upload` for a file from you.
+  sources: []
+  # Further claims to read, each with a data directory, an archive or scheduled backups.
+  claims: []
+  # Do not add the keys that only other histories have.
+  noSalvage: false
+  # Restore into a release of its own, which then writes to none of the original's places. Also for fromBackup.
+  drill: false
+
+  # Without a step, fromBackup or fromPod stops all pods, and a Job recovers the cluster from that source.
   # A backup, or a place with the archive or scheduled backups: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.
   # With `upload`, the Job waits for a file from you.
   fromBackup: ""
@@ -91,9 +106,9 @@ recovery:
   until: ""
   # Go on without the files of the archive that are missing, altered or foreign.
   skipDamaged: false
-  # The pod whose volume is left, such as keystead-1.
+  # The pod whose volume is left, such as keystead-1. With the step `join`: the recovered pod.
   fromPod: ""
-  # With fromPod: go on with its state, although it was rolled back, has forked or has diverged.
+  # Go on with the state of fromBackup or fromPod, although other sources have more, or it was rolled back, has forked or has diverged.
   chooseThisState: false
   # Without an automatic seal: a Secret with the passphrase, or with one share in each key.
   secret: ""

@@ -11,7 +11,7 @@ that comes before the Job has ended. The name follows the pod, which Kubernetes 
 {{- $isNew = and $job (not (dig "status" "succeeded" 0 $job)) -}}
 {{- end -}}
 {{- end -}}
-{{- $isOff := or (eq (toString .Values.createCluster) "false") .Values.seal.manual (include "keystead.recovers" .) -}}
+{{- $isOff := or (eq (toString .Values.createCluster) "false") .Values.seal.manual (include "keystead.recoveryStep" .) -}}
 {{- if and $isNew (not $isOff) -}}
 {{ trunc 45 $name | trimSuffix "-" }}-create-{{ include "keystead.creationPod" . | sha256sum | trunc 6 }}
 {{- end -}}

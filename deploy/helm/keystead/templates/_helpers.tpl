@@ -49,8 +49,3 @@ labels:
 {{- $full := printf "%s.svc.%s" $local .Values.tls.certManager.clusterDomain -}}
 {{- concat (list $name $local (print $local ".svc") $full) .Values.tls.certManager.dnsNames | toJson -}}
 {{- end -}}
-
-{{/* Not empty while the pods are stopped for a recovery. */}}
-{{- define "keystead.recovers" -}}
-{{- with .Values.recovery }}{{ or .fromBackup .fromPod "" }}{{ end -}}
-{{- end -}}

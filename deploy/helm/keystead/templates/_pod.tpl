@@ -101,6 +101,9 @@ earlier images start.
 {{- end }}
 {{- include "keystead.archiveEnv" . }}
 {{- include "keystead.auditEnv" . }}
+{{- /* With these, the program prints the steps of a recovery as commands for this release. */}}
+- {name: KEYSTEAD_HELM_RELEASE, value: {{ quote .Release.Name }}}
+- {name: KEYSTEAD_HELM_NAMESPACE, value: {{ quote .Release.Namespace }}}
 {{- with .Values.env }}
 {{ toYaml . }}
 {{- end }}

@@ -1,12 +1,44 @@
-{{- define "keystead.recoveryJob" -}}
-{{ include "keystead.name" . | trunc 55 | trimSuffix "-" }}-recover
+{{/*
+`keystead recover` needs a stopped node, and one Job cannot mount volumes that are on several machines. So a recovery
+has steps, each an upgrade, and deletes no claim:
+
+  plan, recover   The first pod stops, and a Job takes its volume. The other pods run, and send it their states.
+  join            Only the recovered pod runs. A Job for each other volume compares its data, and sets it aside.
+
+Without recovery.step, fromBackup and fromPod stand for the step `recover` with one source, while all pods are stopped.
+*/}}
+{{- define "keystead.recoveryStep" -}}
+{{- with .Values.recovery -}}
+{{- if .step }}{{ .step }}{{ else if or .fromBackup .fromPod }}recover{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The pod whose volume the recovery uses, or nothing. */}}
 {{- define "keystead.recoveredPod" -}}
-{{- if include "keystead.recovers" . -}}
+{{- if include "keystead.recoveryStep" . -}}
 {{ .Values.recovery.fromPod | default (printf "%s-0" (include "keystead.name" .)) }}
 {{- end -}}
+{{- end -}}
+
+{{/* The fields of the StatefulSet that say which pods run. */}}
+{{- define "keystead.runningPods" -}}
+{{- $step := include "keystead.recoveryStep" . -}}
+{{- if not $step -}}
+replicas: {{ .Values.replicas }}
+{{- else if eq $step "join" -}}
+replicas: 1
+ordinals: {start: {{ include "keystead.recoveredPod" . | splitList "-" | last }}}
+{{- else if .Values.recovery.step -}}
+replicas: {{ sub .Values.replicas 1 }}
+ordinals: {start: 1}
+{{- else -}}
+replicas: 0
+{{- end -}}
+{{- end -}}
+
+{{/* The names of all pods, with spaces between them. */}}
+{{- define "keystead.pods" -}}
+{{- range until (int .Values.replicas) }}{{ if . }} {{ end }}{{ include "keystead.name" $ }}-{{ . }}{{ end -}}
 {{- end -}}
 
 {{/* The names of the claims for data that exist, with spaces between them. */}}
@@ -21,35 +53,18 @@
 {{ join " " $found }}
 {{- end -}}
 
-{{/*
-Refuses steps of a recovery in the wrong order. Above all, members of the old cluster must not start beside the recovered
-one: they would serve as a second cluster behind the same Service.
-*/}}
-{{- define "keystead.checkRecovery" -}}
-{{- $name := include "keystead.name" . -}}
-{{- $kubectl := printf "kubectl --namespace %s" .Release.Namespace -}}
-{{- $jobName := include "keystead.recoveryJob" . -}}
-{{- $job := lookup "batch/v1" "Job" .Release.Namespace $jobName -}}
-{{- $pod := include "keystead.recoveredPod" . -}}
-{{- $deleteJob := printf "Read its log, and delete it: %s logs job/%s; %s delete job %s" $kubectl $jobName $kubectl $jobName -}}
-{{- if and $job (not (dig "status" "succeeded" 0 $job)) -}}
-{{- fail (printf "the Job of a recovery has failed, or has not ended. %s" $deleteJob) -}}
-{{- else if and $job $pod -}}
-{{- fail (printf "a recovery has succeeded. To start the pods, upgrade without the values of recovery, and without --reuse-values. To recover again, its Job must go. %s" $deleteJob) -}}
-{{- else if $pod -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- if gt (mul 2 (dig "status" "readyReplicas" 0 .)) (int $.Values.replicas) -}}
-{{- fail "a majority of the pods is ready, so the cluster needs no recovery. A pod with a new volume joins it" -}}
+{{/* The name of a Job, of (list $ STEP POD). */}}
+{{- define "keystead.recoveryJobName" -}}
+{{- $step := index . 1 -}}
+{{ include "keystead.name" (first .) }}-{{ $step }}{{ if eq $step "join" }}-{{ last . | splitList "-" | last }}{{ end }}
 {{- end -}}
-{{- if not (include "keystead.dataClaims" $ | splitList " " | has (print "data-" $pod)) -}}
-{{- fail (printf "the claim data-%s does not exist. Upgrade once without the values of recovery and without --wait, so that the pods create their claims" $pod) -}}
+
+{{/* The argument of kubectl for the Jobs of all steps. With =STEP behind it, for those of one. */}}
+{{- define "keystead.recoveryJobs" -}}
+--selector app.kubernetes.io/instance={{ .Release.Name }},keystead/recovery-step
 {{- end -}}
-{{- end -}}
-{{- else if $job -}}
-{{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "metadata" "annotations" "keystead/recovered-pod" "" -}}
-{{- with without (include "keystead.dataClaims" $ | splitList " " | compact) (print "data-" .) -}}
-{{- fail (printf "pods with the data of the old cluster would serve beside the recovered one. Their volumes may have the last copy of a key: keep their states, as docs/helm-runbooks.md says. Then delete their claims: %s delete persistentvolumeclaim %s" $kubectl (join " " .)) -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
+
+{{/* Not empty if the Job waits for a file. */}}
+{{- define "keystead.awaitsUpload" -}}
+{{- if append (.Values.recovery.sources | default list) .Values.recovery.fromBackup | has "upload" }}true{{ end -}}
 {{- end -}}

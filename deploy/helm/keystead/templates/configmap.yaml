@@ -8,6 +8,8 @@ metadata:
     keystead/creation-job: {{ include "keystead.creationJob" . | quote }}
     keystead/generated-secrets: {{ include "keystead.generatedSecrets" . | quote }}
     keystead/recovered-pod: {{ include "keystead.recoveredPod" . | quote }}
+    keystead/recovery-step: {{ include "keystead.recoveryStep" . | quote }}
+    keystead/recovery-is-drill: {{ dig "drill" false (.Values.recovery | default dict) | quote }}
     keystead/rotates-audit: {{ include "keystead.rotatesAudit" . | quote }}
 data:
   keystead.toml: |

@@ -1,28 +1,38 @@
-{{- include "keystead.checkRecovery" . }}
-{{- if include "keystead.recovers" . }}
-{{- $name := include "keystead.name" . }}
+{{- include "keystead.checkRecoveryValues" . }}
+{{- include "keystead.checkRecoveryOrder" . }}
+{{- $step := include "keystead.recoveryStep" . }}
 {{- $recovery := .Values.recovery }}
-{{- if and $recovery.fromBackup $recovery.fromPod }}{{ fail "set recovery.fromBackup or recovery.fromPod, not both" }}{{ end }}
-{{- if and $recovery.chooseThisState $recovery.fromBackup }}{{ fail "recovery.chooseThisState is only for recovery.fromPod" }}{{ end }}
-{{- if and (or $recovery.until $recovery.skipDamaged) $recovery.fromPod }}{{ fail "recovery.until and recovery.skipDamaged are only for recovery.fromBackup" }}{{ end }}
-{{- $awaitsUpload := eq (toString $recovery.fromBackup) "upload" }}
-{{- $pods := list }}
-{{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
-{{- $pod := include "keystead.recoveredPod" . }}
-{{- if not (has $pod $pods) }}{{ fail (printf "recovery.fromPod must be one of %s" (join ", " $pods)) }}{{ end }}
-# Makes one volume the only member of the cluster, while the StatefulSet has no pods.
+{{- $recovered := include "keystead.recoveredPod" . }}
+{{- $pods := list $recovered | compact }}
+{{- if eq $step "join" }}
+{{- $pods = list }}
+{{- range include "keystead.dataClaims" . | splitList " " | compact }}{{ $pods = append $pods (trimPrefix "data-" .) }}{{ end }}
+{{- /* `helm template` sees no claims. */}}
+{{- $pods = without ($pods | default (include "keystead.pods" . | splitList " ")) $recovered }}
+{{- end }}
+{{- range $pod := $pods }}
+{{- with $ }}
+{{- $awaitsUpload := include "keystead.awaitsUpload" . }}
+{{- $jobName := include "keystead.recoveryJobName" (list . $step $pod) }}
+{{- if lookup "batch/v1" "Job" .Release.Namespace $jobName }}
+{{- fail (printf "to repeat this step, first run: kubectl --namespace %s delete jobs %s --cascade=foreground" .Release.Namespace (include "keystead.recoveryJobs" .)) }}
+{{- end }}
+---
+# Works on the volume of one pod, while that pod is stopped.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "keystead.recoveryJob" . }}
+  name: {{ $jobName }}
   {{- include "keystead.metadata" . | nindent 2 }}
     app.kubernetes.io/component: recovery
+    keystead/recovery-step: {{ $step }}
 spec:
   backoffLimit: 0
   template:
     metadata:
       {{- include "keystead.jobPodMetadata" . | nindent 6 }}
         app.kubernetes.io/component: recovery
+        keystead/recovery-step: {{ $step }}
     spec:
       {{- include "keystead.podSettings" . | nindent 6 }}
       restartPolicy: Never
@@ -40,31 +50,13 @@ spec:
             - bash
             - -c
             - |
-              {{- if $awaitsUpload }}
-              echo "Waiting for the file /upload/backup."
-              until [ -e /upload/backup ]; do sleep 1; done
-              {{- end }}
-              for pod in {{ join " " $pods }}; do
-                while timeout 2 bash -c ": </dev/tcp/$pod.{{ $name }}-peers/9471" 2>/dev/null; do sleep 1; done
-              done
-              sleep 2
-              for file in /mnt/recovery/*; do [ ! -f "$file" ] || set -- --secret-file "$file" "$@"; done
-              exec keystead {{ ternary "cluster recover" "backup restore" (empty $recovery.fromBackup) }} --yes "$@"
+              {{- include "keystead.recoveryScript" . | nindent 14 }}
             - recover
-            {{- with $recovery.fromBackup }}
-            - {{ ternary "/upload/backup" . $awaitsUpload | toJson }}
-            {{- end }}
-            {{- with $recovery.until }}
-            - {{ printf "--until=%s" . | toJson }}
-            {{- end }}
-            {{- if $recovery.skipDamaged }}
-            - --skip-damaged
-            {{- end }}
-            {{- if $recovery.chooseThisState }}
-            - --choose-this-state
-            {{- end }}
+          args: {{ include "keystead.recoveryArguments" . }}
           env:
             - {name: KEYSTEAD_NAME, value: {{ $pod }}}
+            - {name: KEYSTEAD_HELM_STEP, value: {{ $step }}}
+            - {name: COPIES_URL, value: {{ trimSuffix "/" .Values.backup.s3.url | toJson }}}
             {{- include "keystead.env" . | nindent 12 }}
           {{- with .Values.envFrom }}
           envFrom: {{ toJson . }}
@@ -73,9 +65,15 @@ spec:
             - {name: config, mountPath: /etc/keystead, readOnly: true}
             - {name: run, mountPath: /run/keystead, readOnly: true}
             - {name: data, mountPath: /var/lib/keystead}
+            {{- if eq $step "recover" }}
             - {name: audit, mountPath: /var/log/keystead}
+            {{- end }}
             {{- if .Values.backup.claim }}
             - {name: backups, mountPath: /var/backups/keystead, readOnly: true}
+            - {name: backups, mountPath: /var/backups/keystead-archive, subPath: archive, readOnly: true}
+            {{- end }}
+            {{- range $at, $claim := $recovery.claims }}
+            - {name: source-{{ $at }}, mountPath: /mnt/claims/{{ $claim }}, readOnly: true}
             {{- end }}
             {{- if $awaitsUpload }}
             - {name: upload, mountPath: /upload}
@@ -86,7 +84,11 @@ spec:
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
           resources: {{ include "keystead.resources" . }}
       volumes:
-        {{- range list "data" "audit" }}
+        {{- range $at, $claim := $recovery.claims }}
+        - name: source-{{ $at }}
+          persistentVolumeClaim: {claimName: {{ quote $claim }}}
+        {{- end }}
+        {{- range ternary (list "data" "audit") (list "data") (eq $step "recover") }}
         - name: {{ . }}
           persistentVolumeClaim: {claimName: {{ . }}-{{ $pod }}}
         {{- end }}
@@ -99,4 +101,5 @@ spec:
         {{- end }}
         {{- include "keystead.volumes" . | nindent 8 }}
         {{- include "keystead.moreVolumes" . | nindent 8 }}
+{{- end }}
 {{- end }}

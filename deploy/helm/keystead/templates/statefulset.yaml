@@ -7,7 +7,7 @@ metadata:
   name: {{ $name }}
   {{- include "keystead.metadata" . | nindent 2 }}
 spec:
-  replicas: {{ if include "keystead.recovers" . }}0{{ else }}{{ .Values.replicas }}{{ end }}
+  {{- include "keystead.runningPods" . | nindent 2 }}
   serviceName: {{ $name }}-peers
   podManagementPolicy: Parallel
   minReadySeconds: 5
