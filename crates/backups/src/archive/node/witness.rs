@@ -34,8 +34,6 @@ pub async fn compare(archiver: &Archiver<'_>, writer: &mut Writer<'_>) {
     let found = place.status().others;
     let successor = found.trusted_successor(&node.view());
     let has_branches = !found.trusted_open_branches(&node.view()).is_empty();
-let successor = if std::env::var_os("SIM_C").is_some() { None } else { successor }; // SIM-SWITCH
-if std::env::var_os("SIM_B").is_some() && has_branches { node.stop_behind_archive(place.location.clone()).await; } // SIM-SWITCH
     if (successor.is_some() || has_branches) && starts_cold(node).await {
         let is_behind = has_branches && is_behind(archiver, writer).await;
         if let Some(successor) = successor {
