@@ -11,6 +11,9 @@ use crate::history::History;
 use crate::source::{Claim, NodeReport, Problem, Source, SourceKind, Unread};
 use crate::survey::Survey;
 
+/// The end of an idle cluster's archive may be so much older than a backup that has no more changes.
+const ARCHIVE_IDLE_MS: u64 = 120_000;
+
 /// With any of these, only the operator's choice takes the history.
 #[derive(Debug, Clone)]
 pub enum Caution {
@@ -31,6 +34,8 @@ pub enum Caution {
     OtherServes(String),
     /// The history of this name has replaced the root key, which therefore proves nothing.
     OlderRootKey(String),
+    /// This node is a drill, and would take the place of the real cluster.
+    EndsDrill,
 }
 
 impl Survey {
@@ -65,9 +70,16 @@ impl Survey {
             {
                 found.push(Caution::OlderRootKey(self.name_of(at)));
             }
-            if other.has_source(SourceKind::ThisNode) && history.succeeds(other) && !has_own_node {
-                found.push(Caution::MayServeElsewhere(history.view().incarnation()));
-            }
+        }
+        let ancestry = history.view().lineage().ancestry();
+        let is_replaced = |source: &Source| ancestry.replacement_of(source.incarnation).is_some();
+        if !has_own_node && self.nodes().any(|(source, _)| is_replaced(source)) {
+            found.push(Caution::MayServeElsewhere(history.view().incarnation()));
+        }
+        if let Some(local) = self.local_history().filter(|local| *local != position)
+            && self.histories[local].view().lineage().is_drill()
+        {
+            found.push(Caution::EndsDrill);
         }
         found
     }
@@ -115,7 +127,8 @@ impl Survey {
 
 /// A source that does not answer at all is only named: that is what a lost source does.
 fn may_have_more(unread: &Unread, history: &History) -> bool {
-    let is_up_to_date = history.serves() || history.has_source(SourceKind::Archive);
+    let mut archives = history.sources.iter().filter(|source| source.kind == SourceKind::Archive);
+    let is_up_to_date = history.serves() || archives.any(|archive| archive.reaches(history.view()));
     let Some(claim) = unread.claim else {
         return match unread.problem {
             Problem::Missing(_) | Problem::NoAnswer(_) => unread.is_named,
@@ -136,7 +149,10 @@ fn may_have_more(unread: &Unread, history: &History) -> bool {
             let ancestry = history.view().lineage().ancestry();
             !history.serves() && ancestry.replacement_of(claim.incarnation).is_none()
         }
-        None => !is_up_to_date && claim.time > history.view().clock(),
+        None => {
+            let delay = if is_up_to_date { ARCHIVE_IDLE_MS } else { 0 };
+            !history.serves() && claim.time > history.view().clock().plus(delay)
+        }
     }
 }
 
@@ -170,13 +186,18 @@ impl fmt::Display for Caution {
             Self::Superseded(other) => write!(f, "history {other} was begun to replace it"),
             Self::MayServeElsewhere(incarnation) => write!(
                 f,
-                "its incarnation {incarnation} has replaced this node's, and may serve elsewhere. \
+                "its incarnation {incarnation} has replaced that of the nodes here, and may serve elsewhere. \
                  If it does, choose nothing here: leave this node stopped, or name the members that \
                  serve in cluster.seeds and repeat this command"
             ),
             Self::OlderRootKey(other) => {
                 write!(f, "it is under a root key that history {other} has replaced")
             }
+            Self::EndsDrill => write!(
+                f,
+                "this node is a drill, and would become a part of the real cluster or replace it. \
+                 For another drill, empty the data directory and add --drill"
+            ),
             Self::OtherServes(other) => write!(f, "history {other} serves"),
         }
     }

@@ -69,7 +69,7 @@ impl Survey {
         let mut abandoned = Vec::new();
         for other in self.relatives_of(chosen) {
             let last = identifying_tenure(other.view());
-            let is_rival = other.shares_folder && last != own;
+            let is_rival = (other.shares_folder || other.may_be_unrecorded_branch()) && last != own;
             if lineage.has_abandoned(&last) || (continues(chosen, other.view()) && !is_rival) {
                 continue;
             }

@@ -2,6 +2,7 @@
 
 use keystead_crypto::digest::sha256;
 use keystead_lifecycle::recovery::RecoverySource;
+use keystead_raft::DiskVerdict;
 use keystead_state::salvage::Loss;
 use keystead_state::{Difference, IncarnationClaim, Revocation, View};
 use keystead_types::{KeyId, UnixMillis, lower_hex};
@@ -75,7 +76,25 @@ impl History {
     }
 
     pub fn continues(&self, other: &Self) -> bool {
-        continues(self.view(), other.view())
+        if !continues(self.view(), other.view()) {
+            return false;
+        }
+        if !other.may_be_unrecorded_branch() {
+            return true;
+        }
+        self.view().revocations_in(other.view()).iter().all(Revocation::ends_only_sessions)
+    }
+
+    /// Whether there was a fork, and no lineage shows the side of this history. A longer log then does
+    /// not prove that a state has its revocations.
+    pub(crate) fn may_be_unrecorded_branch(&self) -> bool {
+        let has_met_other_side = |node: &NodeReport| match &node.doubts.verdict {
+            Some(DiskVerdict::Forked(fork)) => !fork.is_archive,
+            _ => false,
+        };
+        let has_forked =
+            self.shares_folder || self.nodes().any(|(_, node)| has_met_other_side(node));
+        has_forked && self.view().lineage().last_tenure().is_none()
     }
 
     /// Whether an operator has seen all changes of `other`, and has decided for this history.
@@ -100,6 +119,13 @@ impl History {
             && other.shares_folder
             && self.view().incarnation() == other.view().incarnation()
             && identifying_tenure(self.view()) != identifying_tenure(other.view())
+    }
+
+    /// Whether the two are rivals, and an intact member has taken part in the other one.
+    pub(crate) fn looks_like_clone_of(&self, other: &Self) -> bool {
+        let intact = other.nodes().filter(|(_, node)| node.is_intact());
+        let mut tenures = intact.filter_map(|(source, _)| source.last_tenure);
+        self.rivals(other) && tenures.any(|tenure| !self.view().lineage().includes(&tenure))
     }
 
     /// Whether the survey can forget the state of `other`, and list its sources under this history.

@@ -158,7 +158,9 @@ fn claim_of_name(region: &Region, name: &str) -> Option<Claim> {
 
 pub(crate) fn problem_of(error: &io::Error) -> Problem {
     match ErrorKind::of(error) {
-        None | Some(ErrorKind::Unreadable) => Problem::Unusable(error.to_string()),
+        None | Some(ErrorKind::Unreadable | ErrorKind::Refused | ErrorKind::Throttled) => {
+            Problem::Unusable(error.to_string())
+        }
         Some(ErrorKind::Missing) => Problem::Missing(error.to_string()),
         Some(_) => Problem::NoAnswer(error.to_string()),
     }

@@ -18,6 +18,8 @@ mod plan;
 mod reading;
 mod source;
 mod survey;
+#[cfg(test)]
+mod tests;
 
 pub use caution::Caution;
 pub use history::{History, Shortfall};

@@ -39,6 +39,7 @@ struct Rank {
     is_drill: bool,
     is_superseded: bool,
     is_behind_another: bool,
+    is_of_clone: bool,
     /// Missing keys can be salvaged, but an operator must repeat each of these.
     lost_revocations: usize,
     missing_keys: usize,
@@ -75,6 +76,7 @@ impl Survey {
             is_superseded: others().any(|one| one.succeeds(history) || one.has_abandoned(history)),
             is_behind_another: others()
                 .any(|one| one.continues(history) && !history.continues(one)),
+            is_of_clone: others().any(|one| history.looks_like_clone_of(one)),
             lost_revocations: shortfalls.iter().map(|one| one.revocations.len()).sum(),
             missing_keys: shortfalls.iter().map(|one| one.keys.len()).sum(),
             is_inexact: !history.is_exact,
@@ -90,6 +92,11 @@ impl Survey {
             cautions: self.cautions(position),
             must_stop: Vec::new(),
         };
+        let history = &self.histories[position];
+        if serves_here(history) && history.view().lineage().is_drill() {
+            // A drill replaces nothing, so the real cluster must not be stopped for it.
+            return Plan { action: Action::Nothing, ..plan };
+        }
         for (_, other) in self.histories.iter().enumerate().filter(|(at, _)| *at != position) {
             let members = other.sources.iter().filter(|one| one.kind == SourceKind::Member);
             plan.must_stop
@@ -101,7 +108,7 @@ impl Survey {
 
     fn action(&self, plan: &Plan) -> Action {
         let history = &self.histories[plan.history];
-        if history.sources.iter().any(|one| one.kind == SourceKind::ThisNode && one.serves()) {
+        if serves_here(history) {
             let choice = self.choice_for(history.view());
             let is_decided = choice.replaced.is_empty() && choice.abandoned.is_empty();
             return if is_decided { Action::Nothing } else { Action::Keep };
@@ -122,7 +129,12 @@ impl Survey {
                 other.nodes().next().is_none() && !other.has_source(SourceKind::Archive);
             is_dormant && !other.continues(history)
         };
-        if !plan.shortfalls.iter().all(is_old_data) || !plan.cautions.is_empty() {
+        // A node that starts asks its archive itself, perhaps with better credentials.
+        let is_about_place = |caution: &Caution| match caution {
+            Caution::Unread(unread) => unread.kind == SourceKind::Place,
+            _ => false,
+        };
+        if !plan.shortfalls.iter().all(is_old_data) || !plan.cautions.iter().all(is_about_place) {
             return false;
         }
         let mut intact: Vec<&NodeReport> = Vec::new();
@@ -175,4 +187,8 @@ impl Survey {
             }
         }
     }
+}
+
+fn serves_here(history: &History) -> bool {
+    history.sources.iter().any(|one| one.kind == SourceKind::ThisNode && one.serves())
 }

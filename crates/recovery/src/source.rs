@@ -86,7 +86,7 @@ pub enum Problem {
     /// No seal at hand opens the source.
     Locked(String),
     Damaged(String),
-    /// The source is there, but in cold storage, under a wrong name, or of a newer version.
+    /// The source is there, but refuses us, or is in cold storage, under a wrong name, or of a newer version.
     Unusable(String),
 }
 

@@ -1,0 +1,6 @@
+//! Surveys that the simulation of disasters cannot produce.
+
+mod cluster;
+mod decisions;
+mod unread;
+mod without_lineage;
