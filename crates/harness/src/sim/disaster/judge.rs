@@ -91,6 +91,10 @@ impl Judge {
         }
     }
 
+    pub(super) fn forgive_keys(&self, is_forgiven: impl Fn(KeyId) -> bool) {
+        self.notes.borrow_mut().owed.retain(|key, _| !is_forgiven(*key));
+    }
+
     /// Runs a fault, and forgives the keys that no disk then knows to be committed.
     pub(super) fn excuse(&self, fault: impl FnOnce()) {
         if !self.notes.borrow().is_damaged {

@@ -11,6 +11,7 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::{ResetTime, Tick};
 use tokio::time::sleep;
 
+use super::change::Change;
 use super::command;
 use super::judge::served_view;
 use super::recovery::Recovery;
@@ -49,6 +50,8 @@ impl<'a> Operator<'a> {
     pub(super) async fn recover(&mut self) -> Result<()> {
         let site = self.site;
         site.plan_judge.forget_sources();
+        let plans = &site.plan_judge;
+        site.judge.forgive_keys(|key| plans.was_left_to_operator(Change::KeyCreated(key)));
         Recovery::new(site, self.rng.fork()).finish().await?;
         if site.bucket.is_down() {
             // The command has warned that it could not read the bucket.

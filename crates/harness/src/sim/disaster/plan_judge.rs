@@ -28,6 +28,10 @@ impl PlanJudge {
         self.acknowledged.borrow_mut().push(change);
     }
 
+    pub(super) fn was_left_to_operator(&self, change: Change) -> bool {
+        self.left_to_operator.borrow().contains(&change)
+    }
+
     /// A further disaster may take sources that were reachable before.
     pub(super) fn forget_sources(&self) {
         self.due.borrow_mut().clear();
@@ -37,7 +41,7 @@ impl PlanJudge {
     pub(super) fn note_sources(&self, states: &[Arc<View>]) -> Vec<Change> {
         let mut reachable = self.acknowledged.borrow().clone();
         reachable.retain(|change| states.iter().any(|view| change.is_in(view)));
-        reachable.retain(|change| !self.left_to_operator.borrow().contains(change));
+        reachable.retain(|change| !self.was_left_to_operator(*change));
         self.due.borrow_mut().extend(&reachable);
         reachable
     }

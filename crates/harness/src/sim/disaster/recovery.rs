@@ -186,9 +186,6 @@ impl<'a> Recovery<'a> {
             }
             Action::Start if host.running_node().is_some() => {
                 site.wait_until_serving(host.id).await;
-                if !plan.shortfalls.is_empty() {
-                    self.next_hosts.push_back(host.id);
-                }
             }
             Action::Start | Action::Rejoin => {
                 if plan.action == Action::Rejoin {
