@@ -143,7 +143,11 @@ pub(crate) fn explain(error: &io::Error, path: &Path, own_uid: u32) -> StorageEr
 
 /// Returns the paths of a folder's entries, in order. Those of folders end with `/`.
 fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
-    let entries = match fs::read_dir(root.join(folder)) {
+    let entries = fs::read_dir(root.join(folder));
+    if entries.is_err() {
+        check_links(root, folder)?;
+    }
+    let entries = match entries {
         Err(error) if error.kind() == io::ErrorKind::NotFound && root.is_dir() => {
             return Ok(Vec::new());
         }
@@ -159,6 +163,10 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
         match type_of(&entry).map_err(unknown)? {
             Some(kind) if kind.is_dir() => paths.push(format!("{folder}{name}/")),
             Some(kind) if kind.is_file() => paths.push(format!("{folder}{name}")),
+            // A broken link may stand for either. It fails only the callers that need its contents.
+            Some(kind) if kind.is_symlink() => {
+                paths.extend([format!("{folder}{name}"), format!("{folder}{name}/")]);
+            }
             _ => {}
         }
     }
@@ -166,10 +174,26 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     Ok(paths)
 }
 
-/// Follows links. Returns `None` if another member has just removed or renamed the entry.
+/// Fails if the path of a folder leads through a broken link, as to a disk that is not mounted.
+fn check_links(root: &Path, folder: &str) -> io::Result<()> {
+    for path in Path::new(folder.trim_end_matches('/')).ancestors() {
+        let link = root.join(path);
+        if link.is_symlink()
+            && let Err(error) = link.metadata()
+        {
+            let message = format!("cannot read the type of {}: {error}", path.display());
+            return Err(io::Error::other(message));
+        }
+    }
+    Ok(())
+}
+
+/// Follows links that work. Returns `None` if another member has just removed or renamed the entry.
 fn type_of(entry: &DirEntry) -> io::Result<Option<FileType>> {
     match entry.file_type() {
-        Ok(kind) if kind.is_symlink() => Ok(Some(entry.path().metadata()?.file_type())),
+        Ok(kind) if kind.is_symlink() => {
+            Ok(Some(entry.path().metadata().map_or(kind, |target| target.file_type())))
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         kind => kind.map(Some),
     }
@@ -214,17 +238,18 @@ fn write_atomically(root: &Path, path: &str, contents: &Contents) -> io::Result<
             format!("{path}.{:x}{DRAFT_SUFFIX}", RandomState::new().hash_one(path))
         }
     });
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
-    let placed = fill(&mut file, contents).and_then(|()| fs::rename(&draft, root.join(path)));
+    let file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
+    let placed = fill(file, contents).and_then(|()| fs::rename(&draft, root.join(path)));
     // A partial file must not keep the disk full.
     placed.inspect_err(|_| drop(fs::remove_file(&draft)))?;
     File::open(folder)?.sync_all()
 }
 
-fn fill(file: &mut File, contents: &Contents) -> io::Result<()> {
+/// Also closes the file, because an SMB server may refuse to rename one that is open.
+fn fill(mut file: File, contents: &Contents) -> io::Result<()> {
     match contents {
         Contents::Bytes(bytes) => file.write_all(bytes)?,
-        Contents::File { path, .. } => io::copy(&mut File::open(path)?, file).map(drop)?,
+        Contents::File { path, .. } => io::copy(&mut File::open(path)?, &mut file).map(drop)?,
     }
     file.sync_all()
 }

@@ -34,6 +34,8 @@ pub struct Faults {
     pub hangs: bool,
     pub refuses_overwrites: bool,
     pub refuses_versions: bool,
+    /// A page silently leaves out the versions beyond this number.
+    pub max_listed_versions: usize,
     /// What a listing takes for each hidden file that it skips.
     pub delay_per_marker: Duration,
     pub refusals: Vec<Refusal>,
@@ -49,6 +51,7 @@ impl Default for Faults {
             hangs: false,
             refuses_overwrites: false,
             refuses_versions: false,
+            max_listed_versions: usize::MAX,
             delay_per_marker: Duration::ZERO,
             refusals: Vec::new(),
         }
@@ -268,6 +271,7 @@ impl MemoryStore {
                 break;
             }
         }
+        page.versions.truncate(bucket.faults.max_listed_versions);
         (page, time)
     }
 }

@@ -242,6 +242,44 @@ async fn a_directory_is_neither_created_nor_removed_and_drops_no_entry() {
     assert!(error.to_string().contains("the type of segments"), "{error}");
 }
 
+#[tokio::test]
+async fn a_broken_link_fails_only_the_listings_that_lead_through_it() {
+    let dir = TempDir::new().unwrap();
+    let storage = Storage::open(&Location::Directory(dir.path().into()));
+    storage.write("copy", vec![1]).await.unwrap();
+    std::os::unix::fs::symlink("removed", dir.path().join("link")).unwrap();
+    assert_eq!(storage.files("").await.unwrap(), ["copy", "link"]);
+    assert_eq!(storage.folders("").await.unwrap(), ["link"]);
+    for folder in ["", "link/", "link/segments/"] {
+        let error = storage.list(folder, "", usize::MAX).await.unwrap_err();
+        assert!(error.to_string().contains("the type of link"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_incomplete_listing_of_versions_drops_no_visible_file() {
+    let store = store_with(0, Faults { max_listed_versions: 1, ..Faults::default() });
+    store.put("first", "one");
+    store.put("last", "two");
+    store.hide("first");
+    let files = store.storage("command").list_versions("").await.unwrap().files;
+    let found = Vec::from_iter(files.iter().map(|file| (file.path.as_str(), file.is_hidden)));
+    assert_eq!(found, [("first", true), ("last", false)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_write_is_repeated_without_the_right_to_read() {
+    let store = store_with(0, refusing(Some(Operation::Write), "", ErrorKind::NoAnswer));
+    let storage = store.storage("node").for_node();
+    let healing = async {
+        // This is after the first attempt, and before its delay ends.
+        sleep(Duration::from_millis(45)).await;
+        store.set_faults(refusing(Some(Operation::Read), "", ErrorKind::Refused));
+    };
+    tokio::join!(storage.write("file", vec![1]), healing).0.unwrap();
+    assert_eq!(store.paths(), ["file"]);
+}
+
 #[test]
 fn a_denial_names_the_other_owner() {
     let dir = TempDir::new().unwrap();

@@ -23,7 +23,12 @@ pub struct VersionedFile {
 }
 
 impl Versions {
-    pub(crate) fn group(versions: Vec<Version>) -> Self {
+    /// Groups the versions by file, and adds the visible files of which none is listed.
+    pub(crate) fn merge(
+        versions: Vec<Version>,
+        visible: Vec<String>,
+        unavailable: Option<StorageError>,
+    ) -> Self {
         let mut files = BTreeMap::new();
         for Version { path, id, is_current } in versions {
             let new = VersionedFile { path: path.clone(), is_hidden: true, versions: Vec::new() };
@@ -35,11 +40,10 @@ impl Versions {
                 file.versions.push(id);
             }
         }
-        Self { files: files.into_values().collect(), unavailable: None }
-    }
-
-    pub(crate) fn only_visible(paths: Vec<String>, unavailable: Option<StorageError>) -> Self {
-        let visible = |path| VersionedFile { path, is_hidden: false, versions: Vec::new() };
-        Self { files: paths.into_iter().map(visible).collect(), unavailable }
+        for path in visible {
+            let new = VersionedFile { path: path.clone(), is_hidden: false, versions: Vec::new() };
+            files.entry(path).or_insert(new);
+        }
+        Self { files: files.into_values().collect(), unavailable }
     }
 }

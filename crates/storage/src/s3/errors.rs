@@ -54,6 +54,8 @@ fn kind_of(status: u16, code: &str) -> ErrorKind {
         }
         (412, _) => ErrorKind::Exists,
         (429 | 500 | 503, _) | (_, "SlowDown" | "OperationAborted") => ErrorKind::Throttled,
+        // MinIO answers so when its disks are full.
+        (507, _) => ErrorKind::Refused,
         (408 | 502 | 504.., _) | (_, "RequestTimeout") => ErrorKind::NoAnswer,
         (..300, _) => ErrorKind::Other,
         _ => ErrorKind::Refused,
@@ -66,4 +68,16 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
         Some(wrapper) => wrapper.get_ref().map(|inner| inner as &(dyn Error + 'static)),
         None => error.source(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_store_refuses_and_a_gateway_loses_answers() {
+        assert_eq!(kind_of(507, "XMinioStorageFull"), ErrorKind::Refused);
+        assert_eq!(kind_of(504, ""), ErrorKind::NoAnswer);
+        assert_eq!(kind_of(524, ""), ErrorKind::NoAnswer);
+    }
 }

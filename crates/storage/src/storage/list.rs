@@ -46,13 +46,16 @@ impl Storage {
     /// Lists the files at any depth of `folder`, with those that delete markers hide.
     pub async fn list_versions(&self, folder: &str) -> Result<Versions> {
         let request = ListRequest { is_recursive: true, ..entries_of(folder) };
-        let unavailable = match self.all_pages(Operation::ListVersions, request).await {
-            Ok(listing) if listing.versions.is_empty() => None,
-            Ok(listing) => return Ok(Versions::group(listing.versions)),
+        let mut versions = Vec::new();
+        let mut unavailable = None;
+        match self.all_pages(Operation::ListVersions, request).await {
+            Ok(listing) => versions = listing.versions,
             Err(error) if is_outage(&error) => return Err(error),
-            Err(error) => Some(error),
-        };
-        Ok(Versions::only_visible(self.list(folder, "", usize::MAX).await?, unavailable))
+            Err(error) => unavailable = Some(error),
+        }
+        // Some releases of SeaweedFS silently list the versions of only 1,000 files in each folder.
+        let visible = self.list(folder, "", usize::MAX).await?;
+        Ok(Versions::merge(versions, visible, unavailable))
     }
 
     async fn all_pages(&self, operation: Operation, mut request: ListRequest<'_>) -> Result<Page> {

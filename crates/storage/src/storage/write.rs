@@ -1,4 +1,4 @@
-//! Writes and removals. A write whose reply is lost is repeated only if the file is not there, because
+//! Writes and removals. A write whose reply is lost is not repeated if the file is found, because
 //! some buckets refuse overwrites and others keep each one as a version.
 
 use std::fs::File;
@@ -71,7 +71,10 @@ impl Storage {
                     let message = format!("{path} exists there with other contents");
                     return Err(StorageError::new(ErrorKind::Exists, message));
                 }
-                Err(ErrorKind::Missing) if error.kind() == ErrorKind::NoAnswer => {}
+                // The credentials may allow no reads. S3 also refuses to read a missing file if they
+                // allow no listings.
+                Err(ErrorKind::Missing | ErrorKind::Refused)
+                    if error.kind() == ErrorKind::NoAnswer => {}
                 Err(_) => return Err(error),
             }
         }
