@@ -6,7 +6,7 @@
 //! lies before a broken link.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 use super::claims::{Claims, StateAt, Timeline};
 use super::contents::{Contents, File};
@@ -118,7 +118,7 @@ impl<'a> Catalog<'a> {
         let chain_start = chain.map(File::start).min().unwrap_or_default();
         candidates.sort_by_key(|file| (file.end() < chain_start, assigned.contains(file)));
         for file in candidates {
-            if self.chain_fits(&mut history, *file) {
+            if !self.is_foreign_base(&history, *file) && self.chain_fits(&mut history, *file) {
                 self.add_chain(&mut history, *file);
             }
         }
@@ -199,15 +199,36 @@ impl<'a> Catalog<'a> {
     fn is_faulty_base(&self, file: &File) -> bool {
         let File::Base(name) = file else { return false };
         let base = &self.verified[file];
-        let first_at = |last| File::Segment(SegmentName { last, count: 0, id: 0 });
         let mut is_faulty = false;
-        for (_, segment) in self.verified.range(first_at(name.index)..first_at(name.index + 1)) {
+        for (_, segment) in self.segments_ending_at(name.index) {
             if base.shares_state_with(segment) {
                 return false;
             }
             is_faulty |= segment.clock_ms == base.clock_ms && !segment.claims.states.is_empty();
         }
         is_faulty
+    }
+
+    /// Whether only segments of other histories end with the state of a base. Without a lineage, nothing
+    /// else keeps such a base out of a gap in this history.
+    fn is_foreign_base(&self, history: &History, file: File) -> bool {
+        let File::Base(name) = file else { return false };
+        let base = &self.verified[&file];
+        let mut is_foreign = false;
+        for (segment, entry) in self.segments_ending_at(name.index) {
+            if base.shares_state_with(entry) {
+                if !history.foreign.contains(segment) {
+                    return false;
+                }
+                is_foreign = true;
+            }
+        }
+        is_foreign
+    }
+
+    fn segments_ending_at(&self, index: u64) -> btree_map::Range<'_, File, Entry> {
+        let first_at = |last| File::Segment(SegmentName { last, count: 0, id: 0 });
+        self.verified.range(first_at(index)..first_at(index + 1))
     }
 }
 

@@ -18,7 +18,9 @@ use super::contents::File;
 use super::folder::ArchiveFolder;
 use super::listing::Listing;
 use super::names::{BaseName, SegmentName};
-use super::reading::{Goal, ReadHistory, ReadOptions, Reading, Restored, drop_superseded};
+use super::reading::{
+    Goal, ReadHistory, ReadOptions, Reading, Restored, drop_remnants, drop_superseded,
+};
 use super::replayed::Replayed;
 use super::segment::{Segment, wrapped_root_keys};
 
@@ -201,10 +203,11 @@ impl ArchiveReader {
     ) -> BoxFuture<'a, io::Result<Vec<Restored>>> {
         Box::pin(async move {
             let files = self.usable_files();
-            let mut histories = Vec::new();
-            for mut history in self.read(&files, keyring, options, Goal::AllHistories).await? {
-                self.report_misnamed(&mut history.restored.replayed);
-                histories.push(history.restored);
+            let read = self.read(&files, keyring, options, Goal::AllHistories).await?;
+            let mut histories = Vec::from_iter(read.into_iter().map(|history| history.restored));
+            drop_remnants(&mut histories);
+            for history in &mut histories {
+                self.report_misnamed(&mut history.replayed);
             }
             Ok(histories)
         })

@@ -177,6 +177,19 @@ pub fn drop_superseded(histories: &mut Vec<Restored>) {
     }
 }
 
+/// Removes the incomplete histories that a complete one supersedes. Retention takes the beginning of
+/// such a branch first, and what it leaves is no damage.
+pub fn drop_remnants(histories: &mut Vec<Restored>) {
+    for position in (0..histories.len()).rev() {
+        let history = &histories[position].replayed;
+        let replaces_it =
+            |other: &Restored| other.replayed.is_complete && other.replayed.supersedes(history);
+        if !history.is_complete && histories.iter().any(replaces_it) {
+            histories.remove(position);
+        }
+    }
+}
+
 /// Returns the files in the order of a replay. Each base is a group of its own, so that only one is in
 /// memory, and no read times out while it is loaded.
 fn concurrent_groups(files: &BTreeSet<File>) -> Vec<Vec<File>> {

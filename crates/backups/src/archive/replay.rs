@@ -142,7 +142,13 @@ impl<'a> Replay<'a> {
         }
         let index = self.result.end.as_ref().map(View::applied_index);
         self.result.is_complete = self.is_exact() && index >= Some(self.last_index());
-        if !self.result.is_complete {
+        if self.result.is_complete {
+            self.result.last_tenure =
+                self.result.end.as_ref().and_then(|view| view.lineage().last_tenure().copied());
+        } else {
+            if self.verified_end >= self.last_index() {
+                self.result.last_tenure = self.last_tenure;
+            }
             self.result.needed_seals =
                 self.later_roots.into_iter().map(|root| root.seal_id).collect();
         }

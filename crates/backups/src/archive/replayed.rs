@@ -3,6 +3,7 @@
 use std::fmt;
 
 use keystead_state::View;
+use keystead_state::proto::Tenure;
 use keystead_types::UnixMillis;
 
 #[derive(Default)]
@@ -12,6 +13,9 @@ pub struct Replayed {
     /// Whether `end` is the exact state at the last file of the history. Findings about files that it
     /// does not need leave this true.
     pub is_complete: bool,
+    /// The tenure of the history's last change, if that is proven. The last file may prove it even if
+    /// earlier ones are lost.
+    pub last_tenure: Option<Tenure>,
     /// The state at the time that was asked for, if the history goes on.
     pub stop: Option<Stop>,
     /// If later files are under a root key from after `root rotate`: the ids of the seals that open them.
@@ -41,9 +45,9 @@ impl Replayed {
     /// Whether this history has all changes of `other`, or an operator has decided against them.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
         let Some(own) = self.end.as_ref().map(View::lineage) else { return false };
-        let tenure = other.end.as_ref().and_then(|view| view.lineage().last_tenure());
-        other.is_complete
-            && tenure.is_some_and(|last| own.includes(last) || own.has_abandoned(last))
+        let Some(last) = &other.last_tenure else { return false };
+        // An incomplete state may lack changes that its lineage names.
+        own.has_abandoned(last) || (self.is_complete && own.includes(last))
     }
 
     pub(super) fn report(&mut self, subject: impl ToString, problem: impl ToString) {

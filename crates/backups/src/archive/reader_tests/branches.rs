@@ -4,7 +4,9 @@ use keystead_state::proto::{Ancestry, ReplacedIncarnation};
 use keystead_types::Incarnation;
 
 use super::cluster::{Cluster, accounts};
-use crate::archive::{ArchiveReader, ArchiveTestError, ReadOptions, Replayed, Stop, find_archive};
+use crate::archive::{
+    ArchiveReader, ArchiveTestError, ReadOptions, Replayed, Stop, drop_superseded, find_archive,
+};
 
 /// `KEYSTEAD_TEST_ARCHIVE_SEEDS=0..2000` runs more of them.
 fn seeds() -> std::ops::Range<u64> {
@@ -117,6 +119,58 @@ async fn a_longer_branch_without_changes_of_its_own_is_not_restored() {
     let restored = reader.restore(&cluster.keyring, ReadOptions::default()).await.unwrap();
     assert!(cluster.is_restored_by(&restored.replayed));
     assert_eq!(restored.replayed.findings, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_retention_leaves_of_a_superseded_branch_is_no_history() {
+    let mut dead = Cluster::new(0, true);
+    let mut cluster = dead.fork();
+    cluster.start_from_base();
+    (0..10).for_each(|_| dead.commit_blank());
+    dead.write_segment();
+    cluster.store.erase(&cluster.path(cluster.bases[0]));
+    let histories = cluster.histories().await;
+    assert_eq!(histories.len(), 1);
+    assert!(cluster.is_restored_by(&histories[0]));
+
+    // A branch with a change of its own must show, also if its end cannot be read.
+    dead.run(1);
+    assert_eq!(cluster.histories().await.len(), 2);
+    dead.store.make_cold(&dead.path(dead.end()));
+    assert_eq!(cluster.histories().await.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_history_that_has_lost_changes_supersedes_none_that_has_them() {
+    let mut dead = Cluster::new(0, true);
+    dead.run(2);
+    let mut cluster = dead.fork();
+    cluster.run(4);
+    (0..3).for_each(|_| dead.commit_blank());
+    dead.start_from_base();
+    cluster.store.erase(&cluster.path(cluster.segments[1]));
+    let reader = cluster.reader().await;
+    let options = ReadOptions::default();
+    let mut histories = reader.read_histories(&cluster.keyring, options).await.unwrap();
+    drop_superseded(&mut histories);
+    assert!(histories.iter().any(|one| dead.is_restored_by(&one.replayed)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_of_a_clone_does_not_fill_a_gap() {
+    let origin = Cluster::new(0, false);
+    let mut cluster = origin.fork();
+    let mut clone = origin.fork();
+    cluster.run(1);
+    clone.run(2);
+    clone.write_base();
+    (0..4).for_each(|_| cluster.change());
+    let gap_start = cluster.end();
+    cluster.start_from_base();
+    assert!((gap_start.last..cluster.end().last).contains(&clone.end().last));
+    let history = cluster.histories().await.remove(0);
+    assert!(cluster.is_restored_by(&history));
+    assert_eq!(history.gaps.len(), 1);
 }
 
 async fn with_added_base(cluster: &Cluster, survivor: &Cluster) -> Replayed {
