@@ -6,12 +6,11 @@ use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_raft::offline::Doubts;
 use keystead_raft::{DiskVerdict, RolledBack};
 use keystead_recovery::{SourceKind, Survey};
-use keystead_server::admin::DataDirectoryLock;
 use keystead_state::proto::IncarnationCause;
 
 use crate::new_incarnation::{NewIncarnation, RootKeyArguments, ensure_members_stopped};
 use crate::output::{escape_controls, print_line};
-use crate::platform::Platform;
+use crate::platform::{Chart, Step, lock_data_dir, machine};
 use crate::secret::{confirm, eprint_line};
 use crate::state_choice::{ensure_nothing_is_dropped, eprint_lines};
 use crate::survey::{self, Access, Scope, report};
@@ -33,7 +32,7 @@ pub struct RecoverArguments {
 pub async fn run(arguments: &RecoverArguments) -> Result<()> {
     let RecoverArguments { root_key_args: opening, choose_this_state, yes } = arguments;
     let config = opening.config.harden_and_load()?;
-    let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
+    let _hold = lock_data_dir(&config)?;
     ensure!(
         boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some(),
         "{} does not belong to a cluster: there is nothing to recover. `keystead recover` also \
@@ -79,9 +78,12 @@ pub async fn run(arguments: &RecoverArguments) -> Result<()> {
     eprint_line("Continue only if the disks of a majority of the nodes are lost.");
     confirm(*yes, "Make this node the only member of the cluster?")?;
     prepared.begin(&config).await?;
-    let platform = Platform::detect();
-    print_line(&platform.start_node())?;
-    platform.add_members(&config).iter().try_for_each(|step| print_line(step))
+    if let Some(chart) = Chart::detect(&config) {
+        let lines = Step::list(&chart.after_beginning(false));
+        return lines.iter().try_for_each(|line| print_line(line));
+    }
+    print_line(&machine::start_node())?;
+    machine::add_members(&config).iter().try_for_each(|step| print_line(step))
 }
 
 /// Returns the history that has this node's state and the most changes after it, in its incarnation.

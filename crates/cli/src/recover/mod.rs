@@ -1,5 +1,6 @@
 //! `keystead recover`: the one command for lost state. It surveys all sources, and carries out the plan.
 
+mod chart_steps;
 mod json;
 mod steps;
 
@@ -22,6 +23,7 @@ use prost::Message;
 
 use crate::new_incarnation::{self, NewIncarnation, RootKeyArguments};
 use crate::output::{OutputFormat, print_escaped, print_line, print_object};
+use crate::platform::{how_to_choose, how_to_search};
 use crate::salvage::add_keys;
 use crate::secret::{ask_line, confirm};
 use crate::survey::{self, Access, Scope, Surveyed, report};
@@ -81,22 +83,36 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
     }
     print_lines(&report::histories(survey))?;
     print_lines(&report::gaps(survey))?;
+    if survey.histories.is_empty() {
+        print_lines(&how_to_search(&config))?;
+    }
     let mut plan = survey.plan(select(survey, arguments.choose.as_deref())?);
     let advice = steps::Advice {
         config: &config,
         is_running,
         is_drill: arguments.drill,
         salvages: !arguments.no_salvage,
+        is_chosen: arguments.choose.is_some(),
+        sources: &arguments.from,
     };
     print_lines(&advice.describe_plan(survey, &plan))?;
+    if let Some(lines) = advice.detour(survey, &plan) {
+        print_lines(&lines)?;
+        ensure!(arguments.plan, "nothing was changed yet; follow the steps above");
+        return Ok(());
+    }
     if arguments.plan {
-        return print_lines(&advice.after_plan(survey, &plan, arguments.choose.is_some()));
+        return print_lines(&advice.after_plan(survey, &plan));
     }
     if plan.needs_choice() && arguments.choose.is_none() {
-        let chosen = ask_for_history(&arguments, survey, &plan)?;
+        let chosen = ask_for_history(&arguments, &config, survey, &plan)?;
         if chosen != plan.history {
             plan = survey.plan(chosen);
             print_lines(&advice.describe_plan(survey, &plan))?;
+            if let Some(lines) = advice.detour(survey, &plan) {
+                print_lines(&lines)?;
+                bail!("nothing was changed yet; follow the steps above");
+            }
         }
     }
     Box::pin(carry_out(&arguments, &advice, surveyed, &plan)).await
@@ -118,12 +134,17 @@ fn select(survey: &Survey, chosen: Option<&str>) -> Result<usize> {
     }
 }
 
-fn ask_for_history(arguments: &RecoverArguments, survey: &Survey, plan: &Plan) -> Result<usize> {
+fn ask_for_history(
+    arguments: &RecoverArguments,
+    config: &Config,
+    survey: &Survey,
+    plan: &Plan,
+) -> Result<usize> {
     let proposed = survey.name_of(plan.history);
     ensure!(
         !arguments.yes && stdin().is_terminal(),
         "this plan needs your choice, and --yes is none; nothing was changed. {}",
-        steps::how_to_choose(&proposed)
+        how_to_choose(config, &proposed)
     );
     let name = ask_line(&format!("Enter the history to go on with, such as {proposed}: "))?;
     ensure!(!name.is_empty(), "nothing was changed");

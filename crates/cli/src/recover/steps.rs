@@ -1,9 +1,12 @@
 //! Puts a plan into words: what the command will do, and what is then left to the operator.
 
+use std::path::PathBuf;
+
 use keystead_config::Config;
 use keystead_recovery::{Action, Plan, SourceKind, Survey};
 
-use crate::platform::Platform;
+use super::chart_steps::ChartAdvice;
+use crate::platform::{Chart, Step, how_to_choose, machine};
 use crate::survey::report;
 
 pub struct Advice<'a> {
@@ -12,13 +15,8 @@ pub struct Advice<'a> {
     pub is_running: bool,
     pub is_drill: bool,
     pub salvages: bool,
-}
-
-pub fn how_to_choose(proposed: &str) -> String {
-    format!(
-        "To accept the plan, {}. To see the plan for another history, add `--plan --choose HISTORY`.",
-        Platform::detect().choose(proposed)
-    )
+    pub is_chosen: bool,
+    pub sources: &'a [PathBuf],
 }
 
 impl Advice<'_> {
@@ -46,7 +44,7 @@ impl Advice<'_> {
             lines.push(match survey.histories.iter().all(|other| history.continues(other)) {
                 true => "It has every change of the sources that were read.".to_owned(),
                 false => {
-                    "It lacks nothing of its cluster, except what was given up before.".to_owned()
+                    "The other histories were given up before, add nothing, or are not this cluster's.".to_owned()
                 }
             });
         }
@@ -57,7 +55,7 @@ impl Advice<'_> {
             );
         }
         lines.extend(plan.cautions.iter().map(|caution| format!("Take care: {caution}.")));
-        if plan.action == Action::Begin && !self.is_drill {
+        if plan.action == Action::Begin && !self.is_drill && Chart::detect(self.config).is_none() {
             lines.push(
                 "Do this on one machine only, and only if the members that do not answer are lost. \
                  If they are just stopped, start them and repeat this command."
@@ -65,6 +63,17 @@ impl Advice<'_> {
             );
         }
         lines
+    }
+
+    /// Returns what to do instead, if this is a container of the chart that must not carry out the plan.
+    pub fn detour(&self, survey: &Survey, plan: &Plan) -> Option<Vec<String>> {
+        Some(Step::list(&self.for_chart(survey, plan)?.detour()?))
+    }
+
+    fn for_chart<'a>(&'a self, survey: &'a Survey, plan: &'a Plan) -> Option<ChartAdvice<'a>> {
+        let Self { sources, is_chosen, is_drill, salvages, .. } = *self;
+        let chart = Chart::detect(self.config)?;
+        Some(ChartAdvice { chart, survey, plan, sources, is_chosen, is_drill, salvages })
     }
 
     /// Returns what the operator must do before the plan can be carried out.
@@ -79,19 +88,18 @@ impl Advice<'_> {
             ));
         }
         let needs_directory = plan.action != Action::Start;
-        (self.is_running && needs_directory)
-            .then(|| Platform::detect().stop_and_repeat(self.config))
+        (self.is_running && needs_directory).then(machine::stop_and_repeat)
     }
 
-    pub fn after_plan(&self, survey: &Survey, plan: &Plan, is_chosen: bool) -> Vec<String> {
+    pub fn after_plan(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
         let mut lines = Vec::from_iter(self.obstacle(plan));
         match plan.action {
             Action::Nothing | Action::Start => lines.extend(self.left_to_do(survey, plan)),
-            _ if plan.needs_choice() && !is_chosen => {
+            _ if plan.needs_choice() && !self.is_chosen => {
                 lines.push(
                     "Nothing was changed. Without --plan, the command needs your choice.".into(),
                 );
-                lines.push(how_to_choose(&survey.name_of(plan.history)));
+                lines.push(how_to_choose(self.config, &survey.name_of(plan.history)));
             }
             _ => lines.push("Nothing was changed. Without --plan, the command does this.".into()),
         }
@@ -99,24 +107,17 @@ impl Advice<'_> {
     }
 
     pub fn left_to_do(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
-        let mut steps =
-            Vec::from_iter(self.node_steps(survey, plan).into_iter().map(|it| vec![it]));
+        let mut steps = match self.for_chart(survey, plan) {
+            Some(advice) => advice.left_to_do(),
+            None => self.node_steps(survey, plan).into_iter().map(Step::from).collect(),
+        };
         if matches!(plan.action, Action::Keep | Action::Begin) {
             steps.extend(self.key_steps(survey, plan));
         }
-        let mut lines = Vec::new();
-        for (position, step) in steps.iter().enumerate() {
-            if position == 0 {
-                lines.extend([String::new(), "Left to do:".to_owned()]);
-            }
-            lines.push(format!("{}. {}", position + 1, step[0]));
-            lines.extend(step[1..].iter().map(|item| format!("     {item}")));
-        }
-        lines
+        Step::list(&steps)
     }
 
     fn node_steps(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
-        let platform = Platform::detect();
         let mut steps = Vec::new();
         match plan.action {
             Action::Nothing | Action::Keep => {
@@ -127,7 +128,7 @@ impl Advice<'_> {
                 let members = survey.nodes().map(|(source, _)| source).filter(is_behind);
                 let names = Vec::from_iter(members.map(|source| source.location.as_str()));
                 if !names.is_empty() {
-                    steps.push(platform.recover_others(&names.join(", ")));
+                    steps.push(machine::recover_others(&names.join(", ")));
                 }
                 if plan.action == Action::Keep {
                     steps.push("Stop every other cluster that runs with one of the other histories.".into());
@@ -147,7 +148,7 @@ impl Advice<'_> {
                             .to_owned(),
                     );
                 }
-                steps.push(platform.start_node());
+                steps.push(machine::start_node());
                 if !plan.shortfalls.is_empty() {
                     steps.push(
                         "Once it serves, run `keystead recover` here again. That adds the missing \
@@ -157,7 +158,7 @@ impl Advice<'_> {
                 }
             }
             Action::Begin if self.is_drill => {
-                steps.push(platform.start_node());
+                steps.push(machine::start_node());
                 steps.push(
                     "Decrypt something. Then stop the node, and delete its data directory and its \
                      seal. On the real cluster, run `keystead backup record-drill`."
@@ -165,23 +166,29 @@ impl Advice<'_> {
                 );
             }
             Action::Begin => {
-                steps.push(platform.start_node());
+                steps.push(machine::start_node());
                 let had_members = survey.nodes().any(|(_, node)| node.members.len() > 1);
                 if had_members || !self.config.cluster.seeds.is_empty() {
-                    steps.extend(platform.add_members(self.config));
+                    steps.extend(machine::add_members(self.config));
                 }
             }
         }
         steps
     }
 
-    /// Each step has a sentence, and then its items.
-    fn key_steps(&self, survey: &Survey, plan: &Plan) -> Vec<Vec<String>> {
+    fn key_steps(&self, survey: &Survey, plan: &Plan) -> Vec<Step> {
         let mut revocations = Vec::new();
         let mut left_out = Vec::new();
         for shortfall in &plan.shortfalls {
             revocations.extend(report::revocations(shortfall));
             let source = &survey.histories[shortfall.other].sources[0];
+            let source = match source.kind {
+                SourceKind::ThisNode => format!("{}/before-recovery-…", source.location),
+                SourceKind::Member => {
+                    format!("before-recovery-… of {source}, once it has joined again")
+                }
+                _ => source.to_string(),
+            };
             for loss in &shortfall.keys {
                 if !self.salvages || !loss.is_added_by_default() {
                     left_out.push(format!("in {source}: {}", report::missing_key(loss)));
@@ -209,8 +216,7 @@ impl Advice<'_> {
             items.sort();
             items.dedup();
             if !items.is_empty() {
-                items.insert(0, sentence.to_owned());
-                steps.push(items);
+                steps.push(Step::new(sentence, items));
             }
         }
         steps

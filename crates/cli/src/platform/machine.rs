@@ -1,0 +1,33 @@
+//! The steps of a recovery on machines whose nodes the operator starts and stops.
+
+use keystead_config::Config;
+
+pub fn stop_and_repeat() -> String {
+    "Stop this node, as with `systemctl stop keystead`, and repeat this command. Leave the other \
+     members running, so that it can read their states."
+        .to_owned()
+}
+
+pub fn start_node() -> String {
+    "Start this node: `systemctl start keystead`, or `keystead server`.".to_owned()
+}
+
+pub fn recover_others(names: &str) -> String {
+    format!("On {names}: stop the node, and run `keystead recover`.")
+}
+
+/// Returns the steps that bring the other members into a new incarnation.
+pub fn add_members(config: &Config) -> Vec<String> {
+    let files = config.seals.files.iter().chain(&config.cluster.join_secret_file);
+    let files = Vec::from_iter(files.map(|path| path.display().to_string()));
+    let mut steps = Vec::new();
+    if !files.is_empty() {
+        steps.push(format!("Copy {} to each new machine.", files.join(" and ")));
+    }
+    steps.push(
+        "Once this node serves, stop the nodes on all other machines. Then run `keystead recover` \
+         on each, which prepares it to join. Their cluster.seeds must name this node."
+            .to_owned(),
+    );
+    steps
+}
