@@ -96,6 +96,22 @@ def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
     assert encrypt(restore(lose_site(cluster), cluster.place), key)
 
 
+def test_until_does_not_fall_back_to_an_earlier_incarnation(cluster):
+    [node], [first] = cluster.nodes, cluster.place.glob("archive-*")
+    new_key(restore(lose_site(cluster), cluster.place))
+    await_archived(node)
+    moment = datetime.datetime.now(datetime.UTC).isoformat()
+    # The second incarnation's archive begins anew, as if retention had removed its start.
+    node.stop()
+    [second] = set(cluster.place.glob("archive-*")) - {first}
+    away = cluster.place.rename(cluster.place.with_name("away"))
+    shutil.rmtree(away / second.name)
+    new_key(node.start().client())
+    away.rename(cluster.place)
+    await_archived(node)
+    assert "begins after" in refusal(lose_site(cluster), cluster.place, "--until", moment)
+
+
 def test_nothing_is_skipped_without_the_operators_word(cluster, kms):
     [node], keys, files = cluster.nodes, [], []
     for _ in range(3):

@@ -10,7 +10,6 @@ use keystead_config::Config;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_recovery::{Caution, History, Problem, SourceKind, Survey};
-use keystead_server::admin::DataDirectoryLock;
 use keystead_state::View;
 use keystead_state::proto::IncarnationCause;
 use keystead_types::UnixMillis;
@@ -19,7 +18,7 @@ use serde_json::json;
 use crate::archive;
 use crate::new_incarnation::{NewIncarnation, RootKeyArguments, ensure_members_stopped};
 use crate::output::{escape_controls, print_line, print_section};
-use crate::platform::Platform;
+use crate::platform::{Chart, Step, lock_data_dir, machine};
 use crate::secret::{confirm, eprint_line};
 use crate::state_choice::{ensure_nothing_is_dropped, eprint_lines};
 use crate::survey::{self, Access, Scope, report};
@@ -60,7 +59,7 @@ fn parse_time(text: &str) -> Result<UnixMillis> {
 pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     let config = arguments.root_key_args.config.harden_and_load()?;
     fs::create_dir_all(&config.data_dir)?;
-    let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
+    let _hold = lock_data_dir(&config)?;
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
@@ -105,10 +104,13 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     }
     confirm(arguments.yes, "Restore it?")?;
     prepared.begin(&config).await?;
-    let platform = Platform::detect();
-    print_line(&platform.start_node())?;
+    if let Some(chart) = Chart::detect(&config) {
+        let lines = Step::list(&chart.after_beginning(arguments.drill));
+        return lines.iter().try_for_each(|line| print_line(line));
+    }
+    print_line(&machine::start_node())?;
     if !arguments.drill && !config.cluster.seeds.is_empty() {
-        platform.add_members(&config).iter().try_for_each(|step| print_line(step))?;
+        machine::add_members(&config).iter().try_for_each(|step| print_line(step))?;
     }
     Ok(())
 }
@@ -173,7 +175,17 @@ fn earlier_state(
     // A damaged archive is a history of its own beside a backup that continues it.
     let related = survey.histories.iter().filter(|other| history.continues(other));
     let states = related.flat_map(|one| &one.sources).filter_map(|one| one.earlier_state.as_ref());
-    let latest = states.max_by_key(|one| (one.state.view().applied_index(), one.is_complete));
+    // An earlier incarnation counts only until its successor began. Retention may have removed the
+    // successor's files of that time.
+    let was_current = |view: &View| {
+        let origins = &history.view().lineage().ancestry().origins;
+        let successor = origins.iter().find(|origin| origin.parent == view.incarnation().0);
+        view.incarnation() == history.view().incarnation()
+            || successor.is_some_and(|origin| until.0 < origin.began_ms)
+    };
+    let latest = states
+        .filter(|one| was_current(one.state.view()))
+        .max_by_key(|one| (one.state.view().applied_index(), one.is_complete));
     let earlier = latest.with_context(|| {
         format!(
             "the archive begins after {until}; nothing was changed. For the time before an earlier \
