@@ -11,7 +11,9 @@ use keystead_admin_api::proto::CreateBackupRequest;
 use keystead_config::Config;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::DATABASE_DIR;
-use keystead_lifecycle::recovery::{RecoveryError, StoppedNode, inspect, leftover_data};
+use keystead_lifecycle::recovery::{
+    RecoveryError, StoppedNode, inspect, is_unfinished_recovery, leftover_data,
+};
 use keystead_raft::offline::Doubts;
 use keystead_raft::{NodeMetadata, OpenError};
 use keystead_recovery::{
@@ -107,7 +109,9 @@ pub fn add_old_data(survey: &mut Survey, config: &Config, root_keys: &mut KnownR
     for path in paths {
         let location = path.display().to_string();
         if path.is_dir() {
-            add_data_dir(survey, config, &path, false, root_keys);
+            if !is_unfinished_recovery(&path) {
+                add_data_dir(survey, config, &path, false, root_keys);
+            }
             continue;
         }
         if path.extension().is_none_or(|extension| extension != "backup") {

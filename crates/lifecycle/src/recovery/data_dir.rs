@@ -133,6 +133,12 @@ pub fn inspect(folder: &Path) -> Result<Option<(NodeMetadata, offline::Doubts)>,
     Ok(Some((node, offline::Doubts::read(&store)?)))
 }
 
+/// Whether a directory has the new store of a recovery that was killed before the swap. No node ever ran on it.
+pub fn is_unfinished_recovery(folder: &Path) -> bool {
+    let Ok(Some((node, _))) = inspect(folder) else { return false };
+    folder.ends_with(format!("{OLD_DATA_DIR_PREFIX}-{}", node.incarnation))
+}
+
 /// Lists the old data in `folder` that was set aside by a recovery or by a divergence repair.
 pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
