@@ -20,6 +20,8 @@ pub struct KnownRootKeys<'a> {
     /// The passphrases and shares from files, or those typed so far.
     secrets: Vec<Zeroizing<String>>,
     has_files: bool,
+    /// An operator who gives files for a backup wants to know whether they open it.
+    tries_automatic: bool,
     opened: Vec<OpenedRootKey>,
     /// The root keys that nothing opens, with the reason.
     failures: Vec<(Vec<WrappedRootKey>, String)>,
@@ -44,7 +46,14 @@ impl<'a> KnownRootKeys<'a> {
     pub fn new(automatic: &'a AutomaticSeals, arguments: &SecretArguments) -> Result<Self> {
         let secrets: Vec<_> = arguments.read_files().collect::<Result<_>>()?;
         let has_files = !secrets.is_empty();
-        Ok(Self { automatic, secrets, has_files, opened: Vec::new(), failures: Vec::new() })
+        Ok(Self {
+            automatic,
+            secrets,
+            has_files,
+            tries_automatic: !has_files,
+            opened: Vec::new(),
+            failures: Vec::new(),
+        })
     }
 
     pub fn keyrings(&self) -> Vec<Arc<Keyring>> {
@@ -62,6 +71,8 @@ impl<'a> KnownRootKeys<'a> {
         cluster: ClusterId,
         is_needed: bool,
     ) -> Result<&[Seal], String> {
+        // The operator's files may be meant for a later root key in the archive.
+        self.tries_automatic = true;
         let position = self.find(roots, cluster, is_needed)?;
         Ok(slice::from_ref(&*self.opened[position].seal))
     }
@@ -97,8 +108,7 @@ impl<'a> KnownRootKeys<'a> {
         if let Some(seal) = self.secrets.iter().find_map(|secret| attempt.offer(secret)) {
             return Ok(seal);
         }
-        // An operator who gives files wants to know whether they open the cluster.
-        if !self.has_files || !self.opened.is_empty() {
+        if self.tries_automatic || !self.opened.is_empty() {
             let (seals, errors) = self.automatic.open_with_errors(attempt.roots);
             if let Some(seal) = seals.into_iter().find(|seal| attempt.opens(seal)) {
                 return Ok(seal);
@@ -161,7 +171,11 @@ impl RootKeys for KnownRootKeys<'_> {
         // A root key includes the earlier ones.
         let later = newest.filter(|keyring| keyring.root_epoch() >= seal::newest_epoch(roots));
         let is_needed = is_named || self.opened.is_empty();
-        let may_ask = later.is_none() && (is_needed || (is_known_cluster && stdin().is_terminal()));
+        // Two histories may each have rotated to a root key of the same epoch.
+        let is_covered = later
+            .as_ref()
+            .is_some_and(|one| !is_named || one.root_epoch() > seal::newest_epoch(roots));
+        let may_ask = !is_covered && (is_needed || (is_known_cluster && stdin().is_terminal()));
         match self.find(roots, cluster, may_ask) {
             Ok(position) => Ok(Arc::clone(&self.opened[position].keyring)),
             Err(reason) => later.ok_or(reason),
