@@ -35,6 +35,9 @@ pub struct SalvageArguments {
     /// Add this key or its missing material, even if it was deleted on purpose; may be repeated.
     #[arg(long = "key-id", value_name = "KEY", value_parser = parse_key_id)]
     keys: Vec<KeyId>,
+    /// Do not compare the members, the archive and the scheduled backups, which may take long.
+    #[arg(long)]
+    source_only: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -47,7 +50,11 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let config = arguments.root_key_args.config.harden_and_load()?;
     let socket = config.data_dir.join(AdminSocket::FILE_NAME);
     let mut client = AdminClient::connect_local(&socket).await?;
-    let scope = Scope::everything(Access::ReadOnly, slice::from_ref(&arguments.source));
+    let scope = Scope {
+        reads_configured_places: !arguments.source_only,
+        asks_members: !arguments.source_only,
+        ..Scope::everything(Access::ReadOnly, slice::from_ref(&arguments.source))
+    };
     let survey =
         Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?.survey;
     let position = survey.local_history().filter(|position| survey.histories[*position].serves());
