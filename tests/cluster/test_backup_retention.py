@@ -137,17 +137,19 @@ def test_a_copy_counts_although_an_old_one_cannot_be_removed(places, released):
         assert len(files(places.prefix)) == 2
 
 
-def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released, tmp_path):
+def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released):
     ahead = released.name(1).replace("2020", "2999")
     places.put(ahead, released.backup, 1)
-    fresh = Server(tmp_path / "fresh", {"": {"region": released.region}}).configure()
-    done = fresh.run("backup", "restore", places.directory, "--yes")
-    assert done.returncode == 1 and f"{ahead} is dated in the future" in done.stderr
     with started(released.server(places.settings(keep=1))) as node:
         await_copies(node, known=[ahead])
     for place in places.all:
         [kept] = files(place)
         assert not kept.startswith("2999")
+
+    places.put(ahead, released.backup, 1)
+    shutil.rmtree(node.folder / "data")
+    done = node.run("backup", "restore", places.directory, "--yes", **CREDENTIALS)
+    assert done.returncode == 0 and f"The newest backup is {places.directory}/{kept}" in done.stderr, done.stderr
 
 
 def test_only_own_backups_go_also_those_of_a_release(places, released):

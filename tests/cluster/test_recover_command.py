@@ -211,6 +211,17 @@ def test_no_older_command_drops_the_archive(single, tmp_path):
     changes.check(node)
 
 
+def test_a_drill_does_not_become_the_successor_by_a_confirmation(single):
+    [node] = single.nodes
+    drill = single.add(2).configure()
+    drill.done("recover", "--drill", "--yes")
+    new_key(node.client())
+    await_archived(node)
+    node.kill()
+    done = drill.run("recover", "--yes")
+    assert done.returncode == 1 and "this node is a drill" in done.stdout
+
+
 def test_a_site_that_returns_waits_and_hands_over_its_last_key(single):
     [old] = single.nodes
     older = new_key(old.client())

@@ -51,7 +51,8 @@ pub async fn ensure_members_stopped(surveyed: &Surveyed<'_>, state: &RecoverySou
     bail!(
         "members of this cluster are still running at {}; nothing was changed. If you can start a \
         majority, start it: the cluster then recovers by itself. Otherwise run `keystead recover` \
-        on their machines",
+        here, which compares their states. A member that does not give its state must be upgraded, or \
+        stopped and a copy of its data directory named with --from",
         living.join(", ")
     )
 }
@@ -112,11 +113,14 @@ impl Prepared {
             print_line(&format!("Keys added from other histories: {}.", salvaged_keys.len()))?;
         }
         if let Some(folder) = old_data_dir {
-            print_line(&format!("Delete {} when everything works.", folder.display()))?;
+            print_line(&format!(
+                "Delete {} when everything works, and `keystead cluster salvage` finds nothing in it.",
+                folder.display()
+            ))?;
         }
         restore_records(config, records).await.context(
             "the state is restored and the node can start, but its audit trail lacks archived records. \
-             To get them, remove the cause, move the data directory aside and restore again",
+             `keystead recover` shows the next steps. The records stay in the archive",
         )
     }
 }

@@ -67,6 +67,7 @@ impl<'a> Members<'a> {
     /// Names the members that were not read in the survey, and returns their addresses.
     pub fn finish(self, survey: &mut Survey) -> BTreeSet<String> {
         let mut unheard = self.addresses(survey);
+        let own_address = self.own_address();
         for (address, answer) in self.answers {
             let problem = match answer {
                 Answer::Complete => {
@@ -78,7 +79,7 @@ impl<'a> Members<'a> {
                 ),
                 Answer::Failed(problem) => problem,
             };
-            let is_own = self.own_address().as_ref() == Some(&address);
+            let is_own = own_address.as_ref() == Some(&address);
             if !(is_own && matches!(problem, Problem::NoAnswer(_))) {
                 survey.unread.push(Unread::new(
                     SourceKind::Member,
@@ -91,7 +92,7 @@ impl<'a> Members<'a> {
     }
 
     fn own_address(&self) -> Option<String> {
-        let listening = self.config.peer_addr.map(|address| address.to_string());
+        let listening = self.config.member_addr.map(|address| address.to_string());
         self.config.cluster.advertise.clone().or(listening)
     }
 

@@ -1,5 +1,7 @@
 //! Describes a survey to the operator. The lines may have users' text, so callers escape them.
 
+use std::collections::BTreeSet;
+
 use keystead_recovery::{History, Shortfall, SourceKind, Survey};
 use keystead_state::proto::IncarnationCause;
 use keystead_state::salvage::Loss;
@@ -50,12 +52,11 @@ pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) ->
         ));
         lines.extend(shortfall.keys.iter().map(|loss| format!("  {}", missing_key(loss))));
         lines.extend(revocations(shortfall).iter().map(|text| format!("  {text}")));
-        let is_listed = |name: &str| {
-            let as_key =
-                name.parse().is_ok_and(|id| shortfall.keys.iter().any(|one| one.key.id == id));
-            as_key || shortfall.revocations.iter().any(|one| one.name == name)
-        };
-        let mut others = shortfall.other_changes.iter().filter(|change| !is_listed(&change.name));
+        let mut listed =
+            BTreeSet::from_iter(shortfall.keys.iter().map(|one| one.key.id.to_string()));
+        listed.extend(shortfall.revocations.iter().map(|one| one.name.clone()));
+        let mut others =
+            shortfall.other_changes.iter().filter(|change| !listed.contains(&change.name));
         for change in others.by_ref().take(MAX_OTHER_CHANGES) {
             let there = if change.in_first { "is different" } else { "exists only" };
             lines.push(format!("  {} {} {there} there", change.kind, change.name));

@@ -145,7 +145,7 @@ fn all_lists_forget_their_oldest_entries_and_survive_a_restart() {
     let repeated = ChooseHistory { abandoned: vec![tenure(3000)], ..Default::default() };
     run(1010, Operation::ChooseHistory(repeated));
 
-    let restarted = View::from_rows(disk.into_iter(), node.view.applied_index()).unwrap();
+    let restarted = View::from_rows(disk, node.view.applied_index()).unwrap();
     assert_eq!(restarted.digest(), node.view.digest());
     let lineage = restarted.lineage();
     assert_eq!(lineage, node.view.lineage());
