@@ -95,6 +95,7 @@ pub struct DecryptingReader<'a, R> {
     chunk: Zeroizing<Vec<u8>>,
     position: usize,
     ended: bool,
+    oldest_epoch: u32,
 }
 
 impl<'a, R: Read> DecryptingReader<'a, R> {
@@ -106,7 +107,13 @@ impl<'a, R: Read> DecryptingReader<'a, R> {
             chunk: Zeroizing::default(),
             position: 0,
             ended: false,
+            oldest_epoch: u32::MAX,
         }
+    }
+
+    /// Returns the epoch of the oldest root key that any chunk so far was encrypted under.
+    pub fn oldest_epoch(&self) -> u32 {
+        self.oldest_epoch
     }
 
     fn read_chunk(&mut self) -> io::Result<()> {
@@ -124,6 +131,8 @@ impl<'a, R: Read> DecryptingReader<'a, R> {
         let opened = keyring.decrypt_value(purpose, &binding, &sealed);
         (self.chunk, self.position) = (opened.map_err(|_| corrupt_stream_error())?, 0);
         self.chunk_index += 1;
+        let epoch = envelope::epoch(&sealed).map_err(|_| corrupt_stream_error())?;
+        self.oldest_epoch = self.oldest_epoch.min(epoch);
         self.ended = last == 1;
         if self.ended && self.inner.read(&mut [0])? != 0 {
             return Err(corrupt_stream_error());

@@ -41,6 +41,8 @@ pub enum BackupError {
     /// A newer release wrote the backup.
     #[error("the backup has format {0}, this version understands up to {VERSION}: use a newer one")]
     TooNew(u32),
+    #[error("the backup is encrypted under a root key that was replaced before it")]
+    ReplacedRootKey,
     /// None of the given seals unwraps the backup's root key.
     #[error(transparent)]
     Seal(#[from] SealError),
@@ -125,6 +127,13 @@ impl<R: Read> Backup<BufReader<R>> {
         let view = view.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if view.cluster_id() != Some(info.cluster) || view.region() != Some(&info.region) {
             return Err(BackupError::NotABackup);
+        }
+        // A recovery believes a lineage, so the holder of a replaced root key must not write one that
+        // claims a later key.
+        let has_lineage = view.lineage().last_tenure().is_some();
+        if has_lineage && rows.reader.oldest_epoch() < seal::newest_epoch(view.wrapped_root_keys())
+        {
+            return Err(BackupError::ReplacedRootKey);
         }
         Ok((info, view))
     }

@@ -12,6 +12,7 @@ use keystead_types::{KeySpec, KeyUsage, Origin};
 
 use super::*;
 use crate::boot::{DataLocation, NodeSetup};
+use crate::seals::{self, AutomaticSeals, ManualSealOptions, PreparedChanges};
 
 const KEY_COUNT: usize = 100;
 
@@ -95,4 +96,22 @@ async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
     assert!(decrypt_backup(&bytes, &seals).is_ok());
     bytes.push(0);
     assert!(decrypt_backup(&bytes, &seals).is_err(), "something behind it");
+}
+
+#[tokio::test]
+async fn a_replaced_root_key_cannot_write_a_backup_of_the_later_state() {
+    let (region, seal) = region_with_keys().await;
+    let raise = proto::RaiseVersion { version: keystead_state::LINEAGE_VERSION };
+    region.propose_system_checked(Operation::RaiseVersion(raise)).await.unwrap();
+    let replaced = region.keyring().copy_up_to_root_epoch(0);
+    let prepared = PreparedChanges::default();
+    let manual = ManualSealOptions { shares: None, passphrase: None };
+    let preparing = seals::prepare_root_key(&region, &prepared, manual, AutomaticSeals::default());
+    let (next, _) = preparing.await.unwrap();
+    seals::rotate_root_key(&region, &prepared, &next.id).await.unwrap();
+
+    let mut forged = Vec::new();
+    write(&region.view(), 1, &replaced, &mut forged).unwrap();
+    assert!(matches!(decrypt_backup(&forged, &seal), Err(BackupError::ReplacedRootKey)));
+    assert!(decrypt_backup(&backup_bytes(&region), &seal).is_ok());
 }
