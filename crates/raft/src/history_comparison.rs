@@ -15,7 +15,8 @@ use keystead_types::NodeId;
 use openraft::ServerState;
 use tokio::time::{sleep, timeout};
 
-use crate::disk_verdict::{DiskVerdict, Fork};
+use crate::disk_verdict::DiskVerdict;
+use crate::fork::Fork;
 use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::node_core::Core;

@@ -12,8 +12,8 @@ use futures::future::BoxFuture;
 use keystead_types::NodeId;
 use tokio::time::timeout;
 
-use crate::disk_verdict::Fork;
 use crate::divergence::Verdict;
+use crate::fork::Fork;
 use crate::node::Node;
 use crate::node_core::Core;
 use crate::traits::{ConnectionPurpose, NoAnswer, PeerSnapshot};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
-use crate::disk_verdict::Fork;
+use crate::fork::Fork;
 use crate::landmark::Landmark;
 use crate::member::Member;
 use crate::types::{LogId, StoredMembership, Vote};

@@ -10,7 +10,7 @@ use keystead_types::NodeId;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::disk_verdict::Fork;
+use crate::fork::Fork;
 use crate::traits::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 

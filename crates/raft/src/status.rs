@@ -6,8 +6,8 @@ use keystead_types::{Incarnation, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
-use crate::disk_verdict::Fork;
 use crate::divergence::Comparison;
+use crate::fork::Fork;
 use crate::member::Member;
 use crate::node::Node;
 use crate::peer::ClusterIdentity;

@@ -57,12 +57,10 @@ impl Core {
             self.replay_through(last, &mut view, &codec)?;
         }
         let members = known_members(membership);
-        let others = members.iter().filter(|member| member.id != self.node_id);
         Ok(StoredState {
             view,
             known_committed_index,
             last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
-            other_member_addresses: others.map(|member| member.address.clone()).collect(),
             members,
             doubts: Doubts {
                 verdict: DiskVerdict::read(&*self.store)?,

@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use keystead_types::Incarnation;
 use tokio::time::Instant;
 
-use crate::disk_verdict::Fork;
+use crate::fork::Fork;
 use crate::landmark::Landmark;
 use crate::node::Node;
 use crate::read_holds::ReadHold;

@@ -33,7 +33,6 @@ pub struct StoredState {
     /// The last index that the node knew to be committed. `view` may include later entries.
     pub known_committed_index: u64,
     pub last_log_term: u64,
-    pub other_member_addresses: Vec<String>,
     /// The members by the last entry of the log, with the node itself.
     pub members: Vec<KnownMember>,
     pub doubts: Doubts,
@@ -108,13 +107,10 @@ pub fn read(
     })?;
     let committed = position.last_log_id.max(log::committed(&**store)?);
     let known_committed_index = committed.map_or(0, |log_id| log_id.index);
-    let addresses = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
-    let addresses = addresses.map(|(_, member)| member.address.clone()).collect();
     Ok(StoredState {
         view,
         known_committed_index,
         last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
-        other_member_addresses: addresses,
         members: known_members(&membership),
         doubts: Doubts::read(store)?,
         keyring,

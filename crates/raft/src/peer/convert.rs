@@ -13,7 +13,7 @@ use openraft::raft::{
 use prost::Message;
 
 use super::proto;
-use crate::disk_verdict::Fork;
+use crate::fork::Fork;
 use crate::member::Member;
 use crate::proto_codec::ProtoCodec;
 use crate::requests::{
