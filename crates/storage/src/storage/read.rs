@@ -62,6 +62,12 @@ impl Storage {
             return Err(StorageError::other("the store sends another part of the file"));
         }
         let end = range.end.unwrap_or(u64::MAX).min(download.file_length.unwrap_or(u64::MAX));
+        if download.file_length.is_some() {
+            // A vector that grows by itself needs up to three times its size meanwhile.
+            let rest = usize::try_from(end.saturating_sub(request.start)).unwrap_or(usize::MAX);
+            let reserved = received.bytes.try_reserve_exact(rest);
+            reserved.map_err(|_| StorageError::other("the file does not fit into memory"))?;
+        }
         let mut offset = download.start;
         while offset < end {
             let Some(chunk) = within(limit, download.body.try_next()).await? else {
