@@ -4,6 +4,7 @@
 //! Whatever the node finds later is an alert.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use keystead_raft::Node;
@@ -19,6 +20,8 @@ use crate::archive::status::Work;
 
 /// How long a place that does not answer delays the start of a node.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How much longer a cold start waits for the folders of other incarnations, once it knows of any.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a cluster that has a successor tries to archive its last changes.
 const LAST_SEGMENTS_TIMEOUT: Duration = Duration::from_secs(30);
 const LOOK_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -27,9 +30,9 @@ const LOOK_RETRY_DELAY: Duration = Duration::from_secs(2);
 pub async fn compare(archiver: &Archiver<'_>, writer: &mut Writer<'_>) {
     let Archiver { node, place, .. } = archiver;
     let deadline = Instant::now() + WITNESS_TIMEOUT;
-    let (has_own, others) = tokio::join!(
+    let (has_own, has_others) = tokio::join!(
         search_own_folder(archiver, writer, deadline),
-        timeout_at(deadline, search_other_folders(archiver))
+        search_other_folders(archiver, deadline)
     );
     let found = place.status().others;
     let successor = found.trusted_successor(&node.view());
@@ -45,7 +48,7 @@ pub async fn compare(archiver: &Archiver<'_>, writer: &mut Writer<'_>) {
             node.stop_behind_archive(place.location.clone()).await;
         }
     }
-    let is_complete = has_own && others.is_ok();
+    let is_complete = has_own && has_others;
     if !is_complete && node.fork().is_none() {
         let place = &place.location;
         tracing::warn!(
@@ -90,11 +93,22 @@ async fn search_own_folder(
     }
 }
 
-async fn search_other_folders(archiver: &Archiver<'_>) {
-    // If this keeps failing, the survey reports it.
-    while incarnations::look(archiver).await.is_err() {
-        sleep(LOOK_RETRY_DELAY).await;
+/// Returns whether the search came to its end.
+async fn search_other_folders(archiver: &Archiver<'_>, deadline: Instant) -> bool {
+    let mut searching = pin!(async {
+        // If this keeps failing, the survey reports it.
+        while incarnations::look(archiver).await.is_err() {
+            sleep(LOOK_RETRY_DELAY).await;
+        }
+    });
+    if timeout_at(deadline, &mut searching).await.is_ok() {
+        return true;
     }
+    let has_others = archiver.place.status().other_archives.is_some_and(|all| !all.is_empty());
+    if !has_others || !starts_cold(archiver.node).await {
+        return false;
+    }
+    timeout(SUCCESSOR_TIMEOUT, searching).await.is_ok()
 }
 
 /// The place has shown changes that the cluster lacks, so the start waits for this answer.

@@ -173,6 +173,18 @@ async fn clusters_that_serve_side_by_side_all_alert() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cold_start_finds_its_successor_in_a_slow_store() {
+    let store = MemoryStore::new(1);
+    let old = Site::new(&store, DAILY).await;
+    let _new = old.continued(7, Restore).start(&store, DAILY).await;
+    let disk = old.stop().await;
+    store.change_faults(|faults| faults.latency_ms = 4000..=4000);
+    let old = disk.start(&store, DAILY).await;
+    wait(90).await;
+    assert!(old.stopped_by().is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_successor_under_a_replaced_root_key_only_alerts() {
     for successor_rotates in [false, true] {
         let store = MemoryStore::new(1);
