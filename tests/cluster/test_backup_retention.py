@@ -149,7 +149,9 @@ def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released)
     places.put(ahead, released.backup, 1)
     shutil.rmtree(node.folder / "data")
     done = node.run("backup", "restore", places.directory, "--yes", **CREDENTIALS)
-    assert done.returncode == 0 and f"The newest backup is {places.directory}/{kept}" in done.stderr, done.stderr
+    assert (
+        done.returncode == 0 and f"The newest backup is {places.directory}/{kept}" in done.stderr
+    ), done.stderr
 
 
 def test_only_own_backups_go_also_those_of_a_release(places, released):

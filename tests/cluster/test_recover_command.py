@@ -62,14 +62,18 @@ def plan(node):
 
 
 def history_of(survey, kind):
-    [name] = [one["Name"] for one in survey["Histories"] if kind in {it["Kind"] for it in one["Sources"]}]
+    [name] = [
+        one["Name"] for one in survey["Histories"] if kind in {it["Kind"] for it in one["Sources"]}
+    ]
     return name
 
 
 def take_snapshots(cluster, nodes):
     cluster.stop()
     for node in nodes:
-        shutil.copytree(node.data, node.folder / "snapshot", ignore=shutil.ignore_patterns("reserve"))
+        shutil.copytree(
+            node.data, node.folder / "snapshot", ignore=shutil.ignore_patterns("reserve")
+        )
     cluster.start()
 
 
@@ -82,7 +86,11 @@ def roll_back(cluster, nodes):
 
 def await_advice(*nodes):
     for node in nodes:
-        eventually(lambda node=node: "`keystead recover`" in node.last_words(), PATIENCE_SECONDS, node.last_words)
+        eventually(
+            lambda node=node: "`keystead recover`" in node.last_words(),
+            PATIENCE_SECONDS,
+            node.last_words,
+        )
         assert not node.is_ready
 
 
@@ -119,11 +127,19 @@ def test_two_disks_are_lost_while_the_third_is_behind(tmp_path):
             node.empty()
 
         def files():
-            return {file: file.stat().st_mtime_ns for top in (survivor.data, tmp_path) for file in top.rglob("*")}
+            return {
+                file: file.stat().st_mtime_ns
+                for top in (survivor.data, tmp_path)
+                for file in top.rglob("*")
+            }
 
         before = files()
         survey = plan(survivor)
-        assert survey["Plan"]["History"] == history_of(survey, "Archive") != history_of(survey, "ThisNode")
+        assert (
+            survey["Plan"]["History"]
+            == history_of(survey, "Archive")
+            != history_of(survey, "ThisNode")
+        )
         assert files() == before
         recover(survivor)
         changes.check(*cluster.nodes)
