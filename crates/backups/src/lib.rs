@@ -6,13 +6,13 @@
 
 pub mod archive;
 pub mod backup_name;
-pub mod drill;
-mod retention;
-mod test_outcome;
-mod upkeep;
 pub mod destination;
+pub mod drill;
 pub mod maintenance;
 pub mod restore_check;
+mod retention;
 pub mod schedule;
 pub mod scheduled;
 pub mod state_copies;
+mod test_outcome;
+mod upkeep;

@@ -10,34 +10,34 @@
 //! The fuzz targets also compile `claims`, `contents`, `histories`, `names`, `replay`, `replayed` and
 //! `segment`. These may use only each other and the format of backups.
 
+mod claims;
 mod conflict;
+mod contents;
 mod folder;
+mod histories;
+mod listing;
 mod names;
+mod node;
 mod reader;
 #[cfg(test)]
 mod reader_tests;
-mod claims;
-mod contents;
-mod histories;
-mod listing;
 mod reading;
-mod replayed;
 mod replay;
+mod replayed;
 mod search;
 mod segment;
-mod node;
 mod settings;
 mod status;
 #[cfg(test)]
 mod tests;
 
+pub use conflict::{ConflictKind, HistoryConflict};
 pub use folder::ArchiveFolder;
 pub use names::{ArchiveId, SegmentName};
+pub use node::{follow_strict_setting, run_archive, write_forever};
 pub use reader::{ArchiveReader, ArchiveTestError};
 pub use reading::{ReadOptions, Restored, drop_superseded};
 pub use replayed::{Finding, Replayed, Stop};
 pub use search::{find_archive, find_archives};
-pub use conflict::{ConflictKind, HistoryConflict};
-pub use node::{follow_strict_setting, run_archive, write_forever};
 pub use settings::{Archive, ArchivePlace, Retention};
 pub use status::PlaceStatus;
