@@ -91,7 +91,7 @@ def test_until_lists_what_it_leaves_out_and_salvage_adds_it(cluster, kms, key):
     node.done("cluster", "salvage", archive, "--all", "--yes")
     assert opens(kms, blob) and len(kms.list_keys()["Keys"]) == 3
 
-    # The next restore knows that the first archive's end was given up, although that has a revocation.
+    # The next restore knows that the first archive's end, with its revocation, was given up.
     await_archived(node)
     assert encrypt(restore(lose_site(cluster), cluster.place), key)
 
