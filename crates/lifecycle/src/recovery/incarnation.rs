@@ -1,5 +1,7 @@
 //! Applies the first commands of an incarnation to a surviving state, and writes it to a new store.
 
+use std::collections::BTreeSet;
+
 use keystead_audit::{AsText, Event, Operator, Parameters};
 use keystead_crypto::seal::Seal;
 use keystead_raft::traits::{Clock, Store};
@@ -62,6 +64,8 @@ impl RecoverySource {
             backup_time_ms: if self.is_restored { self.view.clock().0 } else { 0 },
             add_seals,
         };
+        // The new incarnation moves the clock, after which a missing key may look deleted long ago.
+        let as_planned = self.view.clone();
         let is_audited = event.is_some();
         self.run(new, Operation::BeginIncarnation(begin), event)?;
         // This node is the only member, so it would raise the version in its first second anyway.
@@ -72,8 +76,11 @@ impl RecoverySource {
         self.run(new, Operation::ChooseHistory(choice), None)?;
         let mut salvaged = Vec::new();
         for other in &salvage_from {
+            let mut promised = as_planned.losses(&other.view);
+            promised.retain(|loss| loss.is_added_by_default());
+            let promised = BTreeSet::from_iter(promised.iter().map(|loss| loss.key.id));
             for loss in self.view.losses(&other.view) {
-                if loss.is_added_by_default() {
+                if loss.obstacle.is_none() && promised.contains(&loss.key.id) {
                     let add = Operation::SalvageKey(self.salvage_command(other, &loss.key)?);
                     self.run(new, add, is_audited.then(|| self.salvage_event(&loss.key, new.now)))?;
                     salvaged.push(loss.key.id);
