@@ -6,7 +6,7 @@ use keystead_state::proto::{ChooseHistory, IncarnationCause};
 use super::cluster::{
     Cluster, idle_node, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
 };
-use crate::{Action, History, SourceKind, Survey};
+use crate::{Action, Caution, History, SourceKind, Survey};
 
 fn drill() -> Cluster {
     Cluster::new().begin(9, IncarnationCause::Drill, ChooseHistory::default())
@@ -75,4 +75,22 @@ fn a_drill_that_serves_is_not_advised_to_replace_the_real_cluster() {
 
     real.add_to(&mut survey, serving_node(2));
     assert!(plan_for(&survey, &drill()).must_stop.is_empty());
+}
+
+#[test]
+fn a_stopped_drill_takes_the_real_history_only_by_choice() {
+    let real = Cluster::new().revoke(1);
+    let mut survey = survey_of_archives(&[&real]);
+    drill().add_to(&mut survey, idle_node(1));
+    assert!(matches!(plan_for(&survey, &real).cautions[..], [Caution::EndsDrill]));
+}
+
+#[test]
+fn an_empty_machine_beside_replaced_members_is_warned_of_their_successor() {
+    let old = Cluster::new();
+    let choice = survey_of_archives(&[&old]).choice_for_successor_of(&old.view);
+    let successor = old.begin(9, IncarnationCause::Restore, choice);
+    let mut survey = survey_of_archives(&[&successor]);
+    old.add_to(&mut survey, idle_node(2));
+    assert!(matches!(proposal(&survey, &successor).cautions[..], [Caution::MayServeElsewhere(_)]));
 }

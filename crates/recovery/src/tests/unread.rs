@@ -1,8 +1,10 @@
 //! Sources that cannot be read, and sources of several clusters.
 
 use keystead_state::CLUSTER_VERSION;
+use keystead_storage::{ErrorKind, StorageError};
 
 use super::cluster::{Cluster, idle_node, plan_for, proposal, serving_node, survey_of_archives};
+use crate::inventory::problem_of;
 use crate::{Action, Caution, Claim, LocalDisk, Problem, SourceKind, Survey, Unread};
 
 fn survivor_needs_choice(kind: SourceKind, problem: Problem, claim: Option<Claim>) -> bool {
@@ -55,4 +57,30 @@ fn of_several_clusters_only_that_of_this_node_needs_no_choice() {
     assert!(!proposal(&survey, &own).needs_choice());
     assert!(plan_for(&survey, &other).needs_choice());
     assert!(survey.choice_for(&own.view).abandoned.is_empty());
+}
+
+#[test]
+fn a_place_that_refuses_counts_and_one_that_is_gone_does_not() {
+    let counts = |kind| {
+        let problem = problem_of(&StorageError::new(kind, "no").into());
+        survivor_needs_choice(SourceKind::Place, problem, None)
+    };
+    assert!(counts(ErrorKind::Refused));
+    assert!(counts(ErrorKind::Throttled));
+    assert!(!counts(ErrorKind::NoAnswer));
+}
+
+#[test]
+fn an_unread_backup_counts_if_it_is_much_newer_than_the_archive() {
+    let counts = |newer_by_ms| {
+        let cluster = Cluster::new();
+        let time = cluster.view.clock().plus(newer_by_ms);
+        let claim = Some(Claim { index: None, time, ..cluster.claim() });
+        let backup = Unread::new(SourceKind::Backup, "cold", Problem::Unusable(String::new()));
+        let mut survey = survey_of_archives(&[&cluster]);
+        survey.unread.push(Unread { claim, ..backup });
+        proposal(&survey, &cluster).needs_choice()
+    };
+    assert!(!counts(30_000));
+    assert!(counts(3_600_000));
 }
