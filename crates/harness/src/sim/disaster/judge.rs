@@ -169,6 +169,10 @@ impl Judge {
             let Some(served) = served else { continue };
             serving.push(host.id);
             self.check_that_disk_is_accepted(host.id);
+            // A snapshot from before the others joined has nobody to ask, and believes no stranger.
+            if host.running_node().is_some_and(|one| one.node.status().members.len() == 1) {
+                continue;
+            }
             for (witness, view) in
                 known.iter().filter(|it| it.0.incarnation() == host.incarnation())
             {
