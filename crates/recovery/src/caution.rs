@@ -24,7 +24,7 @@ pub enum Caution {
     Unread(Unread),
     /// A node knows that there were changes which no source has.
     KnownLoss(String),
-    /// The history of this name was written into the same archive.
+    /// The history of this name was written at the same time.
     Rival(String),
     /// The history of this name was meant to serve in place of this one.
     Superseded(String),
@@ -180,7 +180,7 @@ impl fmt::Display for Caution {
             Self::KnownLoss(evidence) => f.write_str(evidence),
             Self::Rival(other) => write!(
                 f,
-                "history {other} was written into the same archive, so one of the two is of a copy \
+                "history {other} was written beside it, so one of the two is of a drill or a copy \
                  of the cluster"
             ),
             Self::Superseded(other) => write!(f, "history {other} was begun to replace it"),

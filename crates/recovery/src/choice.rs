@@ -7,7 +7,7 @@ use keystead_state::View;
 use keystead_state::proto::{ChooseHistory, ReplacedIncarnation, Tenure};
 use keystead_types::Incarnation;
 
-use crate::descent::{continues, identifying_tenure};
+use crate::descent::{continues, identifying_tenure, ran_beside_child};
 use crate::history::History;
 use crate::survey::Survey;
 
@@ -69,7 +69,9 @@ impl Survey {
         let mut abandoned = Vec::new();
         for other in self.relatives_of(chosen) {
             let last = identifying_tenure(other.view());
-            let is_rival = (other.shares_folder || other.may_be_unrecorded_branch()) && last != own;
+            let is_branch =
+                (other.shares_folder || other.may_be_unrecorded_branch()) && last != own;
+            let is_rival = is_branch || ran_beside_child(other.view(), chosen);
             if lineage.has_abandoned(&last) || (continues(chosen, other.view()) && !is_rival) {
                 continue;
             }

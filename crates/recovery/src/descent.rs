@@ -2,7 +2,7 @@
 
 use keystead_crypto::seal::newest_epoch;
 use keystead_state::proto::Tenure;
-use keystead_state::{Lineage, View};
+use keystead_state::{Lineage, RESTORE_ORIGIN, View};
 
 pub(crate) fn continues(later: &View, earlier: &View) -> bool {
     if later.cluster_id() != earlier.cluster_id() || has_older_root_key(later, earlier) {
@@ -19,6 +19,21 @@ pub(crate) fn continues(later: &View, earlier: &View) -> bool {
 /// Whoever has a root key that was replaced can make up a state with any lineage under it.
 pub(crate) fn has_older_root_key(one: &View, other: &View) -> bool {
     newest_epoch(one.wrapped_root_keys()) < newest_epoch(other.wrapped_root_keys())
+}
+
+/// Whether `parent` went on after a restore by 0.4.0 had made `child` of it. That release did not record
+/// whether a restore was a drill.
+pub(crate) fn ran_beside_child(parent: &View, child: &View) -> bool {
+    let since = child.audit().incarnations().strip_prefix(parent.audit().incarnations());
+    let Some(next) = since.and_then(<[_]>::first) else { return false };
+    if child.lineage().ancestry().origins.iter().any(|one| one.incarnation == next.incarnation) {
+        return false;
+    }
+    // A restore notes a gap in the audit trail, which ends in the second of the restore.
+    let gap = child.audit().trail(&format!("{RESTORE_ORIGIN}{:016x}/requests", next.incarnation));
+    let began_by_ms =
+        gap.map_or(child.clock().0, |gap| gap.ended.saturating_add(1).saturating_mul(1000));
+    parent.clock().0 > began_by_ms
 }
 
 /// Returns what identifies the history of a state. Before cluster version 12, only its digest does.

@@ -7,7 +7,7 @@ use keystead_state::salvage::Loss;
 use keystead_state::{Difference, IncarnationClaim, Revocation, View};
 use keystead_types::{KeyId, UnixMillis, lower_hex};
 
-use crate::descent::{continues, identifying_tenure, last_common_change};
+use crate::descent::{continues, identifying_tenure, last_common_change, ran_beside_child};
 use crate::source::{NodeReport, Source, SourceKind};
 
 pub struct History {
@@ -115,6 +115,11 @@ impl History {
 
     /// Whether two clusters wrote these histories side by side. The one with more changes may be a clone.
     pub(crate) fn rivals(&self, other: &Self) -> bool {
+        if ran_beside_child(self.view(), other.view())
+            || ran_beside_child(other.view(), self.view())
+        {
+            return true;
+        }
         self.shares_folder
             && other.shares_folder
             && self.view().incarnation() == other.view().incarnation()
@@ -126,6 +131,14 @@ impl History {
         let intact = other.nodes().filter(|(_, node)| node.is_intact());
         let mut tenures = intact.filter_map(|(source, _)| source.last_tenure);
         self.rivals(other) && tenures.any(|tenure| !self.view().lineage().includes(&tenure))
+    }
+
+    /// Whether no node has this history, and the cluster went on without its changes after it had ended.
+    /// That is what becomes of a test, or of an accident that was undone.
+    pub(crate) fn is_outlived_by(&self, other: &Self) -> bool {
+        let has_node = self.nodes().any(|(source, _)| source.reaches(self.view()));
+        let has_parted = self.rivals(other) || !self.continues(other);
+        !has_node && has_parted && other.view().clock() > self.view().clock()
     }
 
     /// Whether the survey can forget the state of `other`, and list its sources under this history.

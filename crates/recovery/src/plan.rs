@@ -1,5 +1,7 @@
 //! Proposes the history that loses least, and says what this machine must do to go on with it.
 
+use std::cmp::Reverse;
+
 use keystead_raft::DiskVerdict;
 
 use crate::caution::Caution;
@@ -38,13 +40,15 @@ struct Rank {
     is_out_of_service: bool,
     is_drill: bool,
     is_superseded: bool,
-    is_behind_another: bool,
+    serving_members: Reverse<usize>,
     is_of_clone: bool,
+    is_outlived: bool,
+    is_behind_another: bool,
     /// Missing keys can be salvaged, but an operator must repeat each of these.
     lost_revocations: usize,
     missing_keys: usize,
     is_inexact: bool,
-    time: std::cmp::Reverse<u64>,
+    time: Reverse<u64>,
 }
 
 impl Plan {
@@ -76,11 +80,14 @@ impl Survey {
             is_superseded: others().any(|one| one.succeeds(history) || one.has_abandoned(history)),
             is_behind_another: others()
                 .any(|one| one.continues(history) && !history.continues(one)),
+            serving_members: Reverse(history.nodes().filter(|(_, node)| node.serves).count()),
+            is_outlived: others()
+                .any(|one| history.is_outlived_by(one) && !history.has_abandoned(one)),
             is_of_clone: others().any(|one| history.looks_like_clone_of(one)),
             lost_revocations: shortfalls.iter().map(|one| one.revocations.len()).sum(),
             missing_keys: shortfalls.iter().map(|one| one.keys.len()).sum(),
             is_inexact: !history.is_exact,
-            time: std::cmp::Reverse(view.clock().0),
+            time: Reverse(view.clock().0),
         }
     }
 
@@ -129,12 +136,15 @@ impl Survey {
                 other.nodes().next().is_none() && !other.has_source(SourceKind::Archive);
             is_dormant && !other.continues(history)
         };
-        // A node that starts asks its archive itself, perhaps with better credentials.
-        let is_about_place = |caution: &Caution| match caution {
-            Caution::Unread(unread) => unread.kind == SourceKind::Place,
+        // A node that starts asks its archive and its members itself, perhaps with better credentials.
+        let is_asked_at_start = |caution: &Caution| match caution {
+            Caution::Unread(unread) => {
+                matches!(unread.kind, SourceKind::Place | SourceKind::Member)
+            }
             _ => false,
         };
-        if !plan.shortfalls.iter().all(is_old_data) || !plan.cautions.iter().all(is_about_place) {
+        if !plan.shortfalls.iter().all(is_old_data) || !plan.cautions.iter().all(is_asked_at_start)
+        {
             return false;
         }
         let mut intact: Vec<&NodeReport> = Vec::new();

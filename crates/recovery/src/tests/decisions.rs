@@ -94,3 +94,10 @@ fn an_empty_machine_beside_replaced_members_is_warned_of_their_successor() {
     old.add_to(&mut survey, idle_node(2));
     assert!(matches!(proposal(&survey, &successor).cautions[..], [Caution::MayServeElsewhere(_)]));
 }
+
+#[test]
+fn a_revocation_in_a_dead_history_does_not_outrank_the_one_that_went_on() {
+    let dead = Cluster::new().under_leader(2).revoke(1);
+    let living = Cluster::new().add_account(3).add_account(4);
+    assert!(proposal(&survey_of_archives(&[&dead, &living]), &living).needs_choice());
+}

@@ -1,7 +1,8 @@
 //! States of cluster version 11, whose log indexes cannot show a fork.
 
 use keystead_raft::{DiskVerdict, Fork};
-use keystead_state::proto::IncarnationCause;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{BeginIncarnation, IncarnationCause, Tick};
 
 use super::cluster::{
     Cluster, idle_node, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
@@ -78,4 +79,16 @@ fn a_restored_cluster_continues_its_parent_only_up_to_where_it_left() {
 
     let plan = proposal(&survey_of_archives(&[&parent.revoke(1), &restored]), &restored);
     assert_eq!(listed_revocations(&plan), ["AK1"]);
+}
+
+#[test]
+fn a_restore_beside_its_running_parent_may_be_a_drill() {
+    let begin = BeginIncarnation { incarnation: 9, backup_time_ms: 1, ..Default::default() };
+    let restored = old_cluster().after(Operation::BeginIncarnation(begin)).revoke(1);
+    assert!(!proposal(&survey_of_archives(&[&old_cluster(), &restored]), &restored).needs_choice());
+
+    let idle = (0..5).fold(old_cluster(), |cluster, _| cluster.after(Operation::Tick(Tick {})));
+    let survey = survey_of_archives(&[&idle, &restored]);
+    assert!(proposal(&survey, &idle).needs_choice());
+    assert!(plan_for(&survey, &restored).needs_choice());
 }
