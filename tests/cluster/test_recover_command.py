@@ -20,6 +20,7 @@ from archive_sites import (
 from cluster import running
 from expect import refused
 from node import ACCOUNT, eventually
+from sealing import seal_now
 
 
 class Changes:
@@ -109,7 +110,10 @@ def test_one_disk_is_lost_and_then_the_site(tmp_path):
         assert second.status()["Incarnation"] == incarnation
 
         await_archived(first)
-        said = recover(lose_site(cluster))
+        # A supervisor has started the empty node already.
+        lose_site(cluster).launch()
+        eventually(lambda: first.get("healthz") == 200, PATIENCE_SECONDS, first.last_words)
+        said = recover(first)
         assert f"{second.peers} does not answer" in said
         changes.check(*cluster.nodes)
         assert len(first.members()) == 3
@@ -187,6 +191,15 @@ def test_a_fork_needs_a_choice_and_keeps_the_keys_of_both_sides():
         assert opens(intact.client(), blob)
 
 
+def test_a_sealed_member_is_not_taken_for_lost():
+    with running(size=2) as cluster:
+        stopped, sealed = cluster.nodes
+        seal_now(sealed)
+        stopped.kill()
+        done = stopped.run("recover", "--yes")
+        assert done.returncode == 1 and "keystead unseal" in done.stdout, done.stdout
+
+
 @pytest.fixture
 def single(tmp_path):
     with archiving(tmp_path) as cluster:
@@ -218,7 +231,7 @@ def test_no_older_command_drops_the_archive(single, tmp_path):
     done = node.run("cluster", "init", "--account", ACCOUNT)
     assert done.returncode == 1 and "keystead recover" in done.stderr
     said = refusal(node, tmp_path / "backup")
-    assert changes.key in said and f"key {older} is disabled there" in said
+    assert changes.key in said and f"key {older}: disabled there" in said
     assert json.loads(node.done("diagnose"))["Node"]["Survey"]["Plan"]["Action"] == "Begin"
     node.done("cluster", "init", "--account", ACCOUNT, "--ignore-earlier-cluster")
 

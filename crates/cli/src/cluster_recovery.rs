@@ -82,7 +82,7 @@ pub async fn run(arguments: &RecoverArguments) -> Result<()> {
         let lines = Step::list(&chart.after_beginning(false));
         return lines.iter().try_for_each(|line| print_line(line));
     }
-    print_line(&machine::start_node())?;
+    print_line(&machine::start_node(&config))?;
     machine::add_members(&config).iter().try_for_each(|step| print_line(step))
 }
 

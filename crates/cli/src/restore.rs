@@ -108,7 +108,7 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
         let lines = Step::list(&chart.after_beginning(arguments.drill));
         return lines.iter().try_for_each(|line| print_line(line));
     }
-    print_line(&machine::start_node())?;
+    print_line(&machine::start_node(&config))?;
     if !arguments.drill && !config.cluster.seeds.is_empty() {
         machine::add_members(&config).iter().try_for_each(|step| print_line(step))?;
     }

@@ -8,8 +8,9 @@ pub fn stop_and_repeat() -> String {
         .to_owned()
 }
 
-pub fn start_node() -> String {
-    "Start this node: `systemctl start keystead`, or `keystead server`.".to_owned()
+pub fn start_node(config: &Config) -> String {
+    let unseal = if config.seals.is_empty() { " Then run `keystead unseal`." } else { "" };
+    format!("Start this node: `systemctl start keystead`, or `keystead server`.{unseal}")
 }
 
 pub fn recover_others(names: &str) -> String {
@@ -25,8 +26,9 @@ pub fn add_members(config: &Config) -> Vec<String> {
         steps.push(format!("Copy {} to each new machine.", files.join(" and ")));
     }
     steps.push(
-        "Once this node serves, stop the nodes on all other machines. Then run `keystead recover` \
-         on each, which prepares it to join. Their cluster.seeds must name this node."
+        "Once this node serves, stop the nodes on all other machines that have not joined it. Then \
+         run `keystead recover` on each, which prepares it to join. They need this version of Keystead, \
+         and their cluster.seeds must name this node."
             .to_owned(),
     );
     steps

@@ -61,7 +61,14 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
     if arguments.drill && config.data_dir.join(DATABASE_DIR).exists() {
         bail!("a drill needs an empty data directory, and {} has data", config.data_dir.display());
     }
-    let is_running = survey::is_running(&config.data_dir);
+    let mut is_running = survey::is_running(&config.data_dir);
+    // A node that waits for its cluster has no admin socket yet, but it listens for members.
+    if !is_running
+        && !arguments.drill
+        && let Some(address) = config.member_addr
+    {
+        is_running = survey::is_listening(address).await;
+    }
     let mut lock = None;
     if !arguments.plan && !is_running {
         let created = fs::create_dir_all(&config.data_dir);
@@ -129,7 +136,7 @@ fn select(survey: &Survey, chosen: Option<&str>) -> Result<usize> {
         None => survey.propose(|_| true).context(
             "no state of a cluster can be read; nothing was changed. Check that the right disk is \
              mounted. If other members serve, start this node, and it joins them. Otherwise name a \
-             backup or an archive with --from, and bring one of its seals",
+             backup or an archive with --from, and bring one of its seals, as with --secret-file",
         ),
     }
 }
@@ -146,9 +153,14 @@ fn ask_for_history(
         "this plan needs your choice, and --yes is none; nothing was changed. {}",
         how_to_choose(config, &proposed)
     );
-    let name = ask_line(&format!("Enter the history to go on with, such as {proposed}: "))?;
-    ensure!(!name.is_empty(), "nothing was changed");
-    select(survey, Some(&name))
+    loop {
+        let name = ask_line(&format!("Enter the history to go on with, such as {proposed}: "))?;
+        ensure!(!name.is_empty(), "nothing was changed");
+        match survey.find(&name) {
+            Some(position) => return Ok(position),
+            None => print_line("There is no such history. An empty line ends the command.")?,
+        }
+    }
 }
 
 async fn carry_out(

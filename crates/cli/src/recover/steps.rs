@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use keystead_config::Config;
-use keystead_recovery::{Action, Plan, SourceKind, Survey};
+use keystead_recovery::{Action, Plan, Problem, SourceKind, Survey};
+use keystead_state::salvage::Loss;
+use keystead_types::{KeyId, KeyState};
 
 use super::chart_steps::ChartAdvice;
 use crate::platform::{Chart, Step, how_to_choose, machine};
@@ -23,6 +25,8 @@ impl Advice<'_> {
     pub fn describe_plan(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
         let name = survey.name_of(plan.history);
         let serves = survey.histories[plan.history].serves();
+        let has_silent_member =
+            survey.unread.iter().any(|one| matches!(one.problem, Problem::Withheld(_)));
         let summary = match plan.action {
             Action::Nothing => format!("nothing. This node serves history {name}."),
             Action::Keep => format!(
@@ -34,11 +38,25 @@ impl Advice<'_> {
                 "set this node's data aside, so that it can join the members that have history {name}."
             ),
             Action::Begin if self.is_drill => format!("restore history {name} as a drill."),
+            Action::Begin if has_silent_member => format!(
+                "wait, because members run that do not give their state. If they serve, just start this \
+                 node. Otherwise unseal or upgrade them, and repeat this command. Only if they are of no \
+                 use, go on with history {name}, with this node as the only member at first."
+            ),
             Action::Begin => {
                 format!("go on with history {name}, with this node as the only member at first.")
             }
         };
-        let mut lines = vec![String::new(), format!("Plan: {summary}")];
+        let mut lines = Vec::new();
+        // What the plan brings to this node shows the operator whether it comes from a copy.
+        if plan.action == Action::Begin
+            && let Some(local) = survey.local_history()
+        {
+            let mut gains = survey.shortfalls(local);
+            gains.retain(|gain| gain.other == plan.history);
+            lines = report::shortfalls(survey, local, &gains);
+        }
+        lines.extend([String::new(), format!("Plan: {summary}")]);
         if plan.shortfalls.is_empty() && plan.cautions.is_empty() {
             let history = &survey.histories[plan.history];
             lines.push(match survey.histories.iter().all(|other| history.continues(other)) {
@@ -148,7 +166,7 @@ impl Advice<'_> {
                             .to_owned(),
                     );
                 }
-                steps.push(machine::start_node());
+                steps.push(machine::start_node(self.config));
                 if !plan.shortfalls.is_empty() {
                     steps.push(
                         "Once it serves, run `keystead recover` here again. That adds the missing \
@@ -158,7 +176,7 @@ impl Advice<'_> {
                 }
             }
             Action::Begin if self.is_drill => {
-                steps.push(machine::start_node());
+                steps.push(machine::start_node(self.config));
                 steps.push(
                     "Decrypt something. Then stop the node, and delete its data directory and its \
                      seal. On the real cluster, run `keystead backup record-drill`."
@@ -166,7 +184,7 @@ impl Advice<'_> {
                 );
             }
             Action::Begin => {
-                steps.push(machine::start_node());
+                steps.push(machine::start_node(self.config));
                 let had_members = survey.nodes().any(|(_, node)| node.members.len() > 1);
                 if had_members || !self.config.cluster.seeds.is_empty() {
                     steps.extend(machine::add_members(self.config));
@@ -179,8 +197,13 @@ impl Advice<'_> {
     fn key_steps(&self, survey: &Survey, plan: &Plan) -> Vec<Step> {
         let mut revocations = Vec::new();
         let mut left_out = Vec::new();
+        let mut created = Vec::new();
         for shortfall in &plan.shortfalls {
             revocations.extend(report::revocations(shortfall));
+            let missing = shortfall.other_changes.iter().filter(|change| !change.in_first);
+            // Keys have their own steps.
+            let missing = missing.filter(|change| change.name.parse::<KeyId>().is_err());
+            created.extend(missing.map(|change| format!("{} {}", change.kind, change.name)));
             let source = &survey.histories[shortfall.other].sources[0];
             let source = match source.kind {
                 SourceKind::ThisNode => format!("{}/before-recovery-…", source.location),
@@ -197,8 +220,8 @@ impl Advice<'_> {
         }
         let lists = [
             (
-                "Repeat these revocations of the other histories, unless this history has made the \
-                 difference:",
+                "Repeat those of these revocations that were meant for real. Leave out what was only \
+                 tried on a copy, above all a deletion, and what this history has changed itself:",
                 revocations,
             ),
             (
@@ -210,6 +233,7 @@ impl Advice<'_> {
                  --key-id KEY`:",
                 left_out,
             ),
+            ("Only the other histories had these. Create those again that you need:", created),
         ];
         let mut steps = Vec::new();
         for (sentence, mut items) in lists {
@@ -227,7 +251,14 @@ impl Advice<'_> {
             return Vec::new();
         }
         let losses = plan.shortfalls.iter().flat_map(|shortfall| &shortfall.keys);
-        losses.filter(|loss| loss.is_added_by_default()).map(report::missing_key).collect()
+        let added = losses.filter(|loss| loss.is_added_by_default());
+        let describe = |loss: &Loss| match loss.key.state {
+            KeyState::Disabled => {
+                format!("{}, which was disabled there", report::missing_key(loss))
+            }
+            _ => report::missing_key(loss),
+        };
+        added.map(describe).collect()
     }
 
     fn can_join(&self) -> bool {

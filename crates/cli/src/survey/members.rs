@@ -1,6 +1,7 @@
 //! Asks the running members for their states: the seeds, and every member that any state names.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_config::Config;
@@ -9,8 +10,11 @@ use keystead_lifecycle::cluster::{MemberState, StateAnswer, ask_for_state};
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_node::setup::read_join_credential;
 use keystead_recovery::{NodeReport, Problem, RootKeys, SourceKind, Survey, Unread};
+use tokio::net::{TcpStream, ToSocketAddrs};
 
 use super::root_keys::KnownRootKeys;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct Members<'a> {
     config: &'a Config,
@@ -49,13 +53,27 @@ impl<'a> Members<'a> {
                 return;
             }
             let asked = addresses.iter().map(|one| ask_for_state(one, secret.as_ref(), &keyrings));
-            for (address, answer) in addresses.iter().zip(join_all(asked).await) {
+            let answers = join_all(asked).await;
+            let mut silent_ports = BTreeSet::new();
+            for (address, _) in addresses.iter().zip(&answers).filter(|(_, answer)| answer.is_err())
+            {
+                if self.own_address().as_ref() != Some(address) && is_listening(address).await {
+                    silent_ports.insert(address);
+                }
+            }
+            for (address, answer) in addresses.iter().zip(answers) {
                 let answer = match answer {
                     Ok(StateAnswer::NewNode) => Answer::Complete,
                     Ok(StateAnswer::Member(member)) => self.add(survey, member, root_keys),
                     Ok(StateAnswer::Refused) => Answer::Refused { root_keys: keyrings.len() },
                     Ok(StateAnswer::EarlierRelease) => {
                         Answer::Failed(Problem::Withheld("its version is before 0.5.0".to_owned()))
+                    }
+                    // A sealed node has opened its port, but answers nothing there.
+                    Err(error) if silent_ports.contains(address) => {
+                        Answer::Failed(Problem::Withheld(format!(
+                            "{error}. If it is sealed, run `keystead unseal` there"
+                        )))
                     }
                     Err(error) => Answer::Failed(Problem::NoAnswer(error.to_string())),
                 };
@@ -136,6 +154,11 @@ impl<'a> Members<'a> {
             Err(problem) => Answer::Failed(problem),
         }
     }
+}
+
+pub async fn is_listening(address: impl ToSocketAddrs) -> bool {
+    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
+    matches!(connecting.await, Ok(Ok(_)))
 }
 
 /// Decrypts the state that a running node has sent.

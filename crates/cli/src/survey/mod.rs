@@ -24,6 +24,7 @@ use crate::archive::{is_place, parse_place};
 use crate::output::escape_controls;
 use crate::secret::{SecretArguments, eprint_line};
 use members::Members;
+pub use members::is_listening;
 pub use nodes::{Access, is_running};
 use root_keys::KnownRootKeys;
 

@@ -58,8 +58,8 @@ pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) ->
         let mut others =
             shortfall.other_changes.iter().filter(|change| !listed.contains(&change.name));
         for change in others.by_ref().take(MAX_OTHER_CHANGES) {
-            let there = if change.in_first { "is different" } else { "exists only" };
-            lines.push(format!("  {} {} {there} there", change.kind, change.name));
+            let there = if change.in_first { "different" } else { "only" };
+            lines.push(format!("  {} {}: {there} there", change.kind, change.name));
         }
         if others.next().is_some() {
             lines.push("  and more changes that take no access away".to_owned());
@@ -71,9 +71,9 @@ pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) ->
 /// Returns the changes that an operator must repeat, if the other history has made them.
 pub fn revocations(shortfall: &Shortfall) -> Vec<String> {
     let revoked = shortfall.revocations.iter();
-    let revoked = revoked.map(|one| format!("{} {} is {} there", one.kind, one.name, one.there));
+    let revoked = revoked.map(|one| format!("{} {}: {} there", one.kind, one.name, one.there));
     let kept = shortfall.cancelled_deletions.iter();
-    revoked.chain(kept.map(|key| format!("key {key} is not pending deletion there"))).collect()
+    revoked.chain(kept.map(|key| format!("key {key}: not pending deletion there"))).collect()
 }
 
 pub fn missing_key(loss: &Loss) -> String {
