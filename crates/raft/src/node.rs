@@ -322,6 +322,11 @@ impl Node {
         self.core.is_leader() && self.core.out_of_service().is_none()
     }
 
+    /// Returns the time by this node's own clock.
+    pub fn local_time(&self) -> UnixMillis {
+        self.core.clock.unix_millis()
+    }
+
     /// Returns the latest time that a majority of the voters' clocks has reached. For the leader.
     pub fn majority_time(&self) -> UnixMillis {
         self.core.majority_time()

@@ -9,6 +9,7 @@ use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
 use keystead_state::View;
 use keystead_storage::Storage;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::folder::ArchiveFolder;
@@ -38,6 +39,8 @@ pub struct ArchivePlace {
     pub location: String,
     pub(super) retention: Retention,
     pub(super) storage: Storage,
+    /// True while a node that stops waits for a last look for copies of the cluster.
+    pub(super) last_look: watch::Sender<bool>,
     status: Mutex<PlaceStatus>,
     read_hold: Mutex<Option<ReadHold>>,
     probing: tokio::sync::Mutex<()>,
@@ -56,11 +59,16 @@ impl Archive {
         }
     }
 
-    /// Waits briefly until each working place has the changes of `view`.
+    /// Waits briefly until each working place has the changes of `view`, and was searched for copies.
     pub async fn flush(&self, view: &View) {
+        for place in &self.places {
+            // This fails, and sets nothing, if the node does not serve.
+            let _ = place.last_look.send(true);
+        }
         let is_behind = |place: &Arc<ArchivePlace>| {
             let status = place.lock();
-            status.unarchived_entries(view) > 0 && !status.is_unavailable && !status.is_drill
+            let has_work = status.unarchived_entries(view) > 0 || *place.last_look.borrow();
+            has_work && !status.is_unavailable && !status.is_drill
         };
         let waiting = async {
             while self.places.iter().any(is_behind) {
@@ -110,7 +118,8 @@ impl ArchivePlace {
         let location = storage.name().to_owned();
         let storage = storage.for_node();
         let (status, read_hold, probing) = Default::default();
-        Arc::new(Self { location, retention, storage, status, read_hold, probing })
+        let last_look = watch::Sender::new(false);
+        Arc::new(Self { location, retention, storage, last_look, status, read_hold, probing })
     }
 
     /// Lets the node's reads wait until the writer has asked this place, as a witness.

@@ -6,13 +6,11 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use keystead_lifecycle::backup::proto::{self, SegmentHeader};
-use keystead_raft::{Landmark, Node};
 use keystead_state::proto::Tenure;
 use keystead_types::UnixMillis;
-use tokio::time::{Instant, sleep};
 
-use super::archiver::{Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT};
+use super::archiver::Archiver;
+use super::comparison::{agrees_through, omits_command, replaces_command};
 use super::listing::{Proof, previous, proof_of, read_head, segments_from};
 use crate::archive::conflict::Branch;
 use crate::archive::names::SegmentName;
@@ -23,6 +21,8 @@ use crate::archive::status::End;
 pub enum Origin {
     Own(End),
     Other(Branch),
+    /// It may lack a command of the cluster, so no segment must continue it.
+    Doubtful,
     Unverified,
     Unreadable,
 }
@@ -67,30 +67,17 @@ pub async fn examine(archiver: &Archiver<'_>, name: SegmentName) -> io::Result<O
     }
     let tenure = segment.header.last_tenure;
     // This may wait at the barrier, which may bring a later root key. So the proof is checked again.
-    if !agrees_through(node, name.last, &segment.header).await {
+    if !agrees_through(node, name.last, &segment.header).await? {
         let is_trusted = proof_of(&segment, keyring) == Proof::Current;
         return Ok(Origin::Other(Branch { segment: name, tenure, is_trusted }));
     }
     if !segment.has_proof(keyring) {
         return Ok(Origin::Unverified);
     }
-    Ok(Origin::Own(End { segment: name, time: UnixMillis(segment.header.clock_ms), tenure }))
-}
-
-/// Whether the cluster has the header's history up to `index`. Waits for a quorum if that is ahead of
-/// this node, which then has nothing to write.
-async fn agrees_through(node: &Node, index: u64, header: &SegmentHeader) -> bool {
-    let read = |one: &proto::Landmark| {
-        Landmark::new(one.index, (one.term, one.leader), one.command_id[..].try_into().ok())
-    };
-    let landmarks: Vec<_> =
-        header.landmarks.iter().filter(|one| one.index <= index).map(read).collect();
-    loop {
-        match node.has_history(index, &landmarks, Instant::now() + BARRIER_TIMEOUT).await {
-            Ok(has_it) => return has_it,
-            Err(_) => sleep(BARRIER_RETRY_DELAY).await,
-        }
+    if omits_command(node, name.last, &segment.header).await {
+        return Ok(Origin::Doubtful);
     }
+    Ok(Origin::Own(End { segment: name, time: UnixMillis(segment.header.clock_ms), tenure }))
 }
 
 /// Updates the status with the other histories whose segments end at `from` or later.
@@ -104,7 +91,7 @@ pub async fn scan(archiver: &Archiver<'_>, from: u64) -> io::Result<()> {
         if tips.includes(name) && !is_known_end {
             match examine(archiver, name).await? {
                 Origin::Other(branch) => found.push(branch),
-                Origin::Unverified => continue,
+                Origin::Doubtful | Origin::Unverified => continue,
                 // Cold storage takes all old files, so the earlier ones would tell no more.
                 Origin::Own(_) | Origin::Unreadable => {}
             }
@@ -122,16 +109,17 @@ pub async fn scan(archiver: &Archiver<'_>, from: u64) -> io::Result<()> {
 }
 
 /// Whether the branch is known to lack the last change that the cluster has archived. Then it is not
-/// the cluster's own lost future, but the work of a copy.
+/// the cluster's own lost future, but the work of a copy. Without a lineage, any entry counts as a change.
 pub async fn is_beside(archiver: &Archiver<'_>, branch: Branch, own: End) -> io::Result<bool> {
     let Archiver { node, keyring, folder, .. } = archiver;
+    let change = own.tenure.map_or(own.segment.last, |tenure| tenure.last_change);
     // While a writer catches up, its headers name changes that are not archived yet.
-    let Some(own_tenure) = own.tenure.filter(|tenure| tenure.last_change <= own.segment.last)
-    else {
+    if change > own.segment.last {
         return Ok(false);
+    }
+    let lacks_change = |other: Tenure| {
+        own.tenure.is_some_and(|tenure| tenure.id != other.id) && other.first_change <= change
     };
-    let change = own_tenure.last_change;
-    let lacks_change = |other: Tenure| other.id != own_tenure.id && other.first_change <= change;
     if branch.tenure.is_some_and(lacks_change) {
         return Ok(true);
     }
@@ -153,5 +141,8 @@ pub async fn is_beside(archiver: &Archiver<'_>, branch: Branch, own: End) -> io:
     if name.last >= change && segment.header.last_tenure.is_some_and(lacks_change) {
         return Ok(true);
     }
-    Ok(!agrees_through(node, change.min(name.last), &segment.header).await)
+    if !agrees_through(node, change.min(name.last), &segment.header).await? {
+        return Ok(true);
+    }
+    replaces_command(archiver, name, change).await
 }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::archiver::Archiver;
 use super::branches::{Origin, Tips, examine};
+use crate::archive::conflict::Branch;
 use crate::archive::folder::PAGE;
 use crate::archive::names::SegmentName;
 use crate::archive::status::{End, Work};
@@ -45,6 +46,15 @@ impl EndSearch {
         }
     }
 
+    /// Returns the trusted branches without a tenure. The status has only the longest of them.
+    pub fn branches_without_tenure(&self) -> Vec<Branch> {
+        let select = |origin: &Origin| match origin {
+            Origin::Other(branch) if branch.is_trusted && branch.tenure.is_none() => Some(*branch),
+            _ => None,
+        };
+        self.examined.values().filter_map(select).collect()
+    }
+
     async fn last_own(
         &mut self,
         archiver: &Archiver<'_>,
@@ -72,6 +82,7 @@ impl EndSearch {
                     place.lock().others.note_branch(branch);
                     tips.pass(name);
                 }
+                Origin::Doubtful => {}
                 Origin::Unverified => report_stray(archiver, name, "verified"),
                 Origin::Unreadable => report_stray(archiver, name, "read"),
             }

@@ -6,7 +6,9 @@
 mod archiver;
 mod bases;
 mod branches;
+mod comparison;
 mod end;
+mod fork_record;
 mod incarnations;
 mod listing;
 mod service;

@@ -10,7 +10,7 @@ use super::archiver::{
     Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT, IDLE_POLL_INTERVAL, POLL_INTERVAL,
 };
 use super::writer::Writer;
-use super::{bases, strict, survey, witness};
+use super::{bases, fork_record, strict, survey, witness};
 use crate::archive::names::ArchiveId;
 use crate::archive::settings::{Archive, ArchivePlace};
 use crate::schedule::Schedule;
@@ -65,6 +65,7 @@ async fn keep_until_stopped(archiver: &Archiver<'_>, schedule: Option<&Schedule>
             writer.run(),
             bases::keep_bases(archiver, schedule),
             survey::survey_forever(archiver),
+            fork_record::record_forks(archiver),
             strict::confirm_archived_material(archiver),
         );
     });

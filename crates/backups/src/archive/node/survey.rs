@@ -11,7 +11,7 @@ use super::{branches, incarnations};
 use crate::archive::names::{BaseName, SegmentName};
 use crate::archive::status::Work;
 
-const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
+pub const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How far the search for other branches has come.
 #[derive(Clone, Copy)]

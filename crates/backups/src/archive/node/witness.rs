@@ -129,7 +129,9 @@ async fn has_lost_future(archiver: &Archiver<'_>, writer: &mut Writer<'_>) -> io
     writer.find_end().await?;
     let status = archiver.place.status();
     let Some(end) = status.end else { return Ok(true) };
-    for branch in status.others.trusted_open_branches(&archiver.node.view()) {
+    let mut branches = status.others.trusted_open_branches(&archiver.node.view());
+    branches.extend(writer.search.branches_without_tenure());
+    for branch in branches {
         if !is_beside(archiver, branch, end).await? {
             return Ok(true);
         }

@@ -36,7 +36,7 @@ const QUICK_REFUSED_ROUNDS: u32 = 3;
 
 pub struct Writer<'a> {
     archiver: &'a Archiver<'a>,
-    search: EndSearch,
+    pub search: EndSearch,
     end: Option<End>,
     /// When this node last saw the end move.
     advanced_at: Instant,

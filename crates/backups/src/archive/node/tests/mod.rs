@@ -1,5 +1,6 @@
 //! Runs real nodes against a faulty store, in paused time.
 
+mod copies;
 mod faults;
 mod histories;
 mod site;
