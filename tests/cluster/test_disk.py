@@ -136,11 +136,15 @@ def test_a_recovery_that_fails_after_the_swap_says_that_it_took_effect():
         key = node.client().create_key()["KeyMetadata"]["KeyId"]
         cluster.stop()
         # Nobody can rename a mount point.
-        snapshots = node.data / "snapshots"
-        subprocess.run(["mount", "--bind", snapshots, snapshots], check=True)
+        identity = node.data / "peer"
+        identity.mkdir(exist_ok=True)
+        subprocess.run(["mount", "--bind", identity, identity], check=True)
         try:
             done = node.run("cluster", "recover", "--yes")
         finally:
-            subprocess.run(["umount", snapshots], check=True)
+            subprocess.run(["umount", identity], check=True)
         assert done.returncode == 0 and "has taken effect" in done.stderr, done.stderr
+        [aside] = node.data.glob("before-recovery-*")
+        assert f"Move {identity} into {aside}" in done.stderr
+        identity.rename(aside / identity.name)
         assert node.start().client().describe_key(KeyId=key)
