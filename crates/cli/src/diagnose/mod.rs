@@ -92,7 +92,7 @@ async fn node_report(config: &Config, file: &Path) -> Value {
     );
     let (status, seals) = (value_or_error(status), value_or_error(seals));
     let situations = situation::find(&status, &seals, config, keystead_region::clock::now());
-    let mut survey = Value::Null;
+    let mut survey = json!({});
     if situations.iter().any(|situation| situation.needs_survey()) {
         survey = value_or_error(survey_report(file).await);
     }
