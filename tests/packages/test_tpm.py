@@ -66,7 +66,8 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
         machine.run(f"{FREE_TPM}tpm2_pcrextend --tcti {TPM} 7:sha256={'1' * 64}")
         assert not machine.holds("systemctl restart keystead")
         machine.until("journalctl --unit=keystead | grep 243/CREDENTIALS")
-        assert machine.holds("journalctl --unit=keystead | grep 'policy digest does not match'")
+        # The journal cannot always tell the unit of a process that has ended.
+        machine.until("journalctl | grep 'policy digest does not match'")
         machine.run(*PAGE["When the TPM refuses"], input=PASSPHRASE)
         assert_serves()
         replace_the_seal()
