@@ -170,7 +170,8 @@ impl Survey {
         }
         let Some((_, latest)) = latest else { return false };
         let voters = || latest.members.iter().filter(|member| member.is_voter);
-        let present = voters().filter(|voter| intact.iter().any(|node| node.id == voter.id));
+        let connected = nodes_that_reach(latest, intact);
+        let present = voters().filter(|voter| connected.iter().any(|node| node.id == voter.id));
         2 * present.count() > voters().count()
     }
 
@@ -196,6 +197,21 @@ impl Survey {
                     && history.continues(local)
             }
         }
+    }
+}
+
+/// Returns `latest` and the nodes that know it as a member, directly or through one another.
+/// A node that starts asks only the members that it knows, and gives no vote before they answer.
+fn nodes_that_reach<'a>(
+    latest: &'a NodeReport,
+    mut others: Vec<&'a NodeReport>,
+) -> Vec<&'a NodeReport> {
+    let mut connected = vec![latest];
+    loop {
+        let is_connected = |id| connected.iter().any(|node| node.id == id);
+        let knows_one = |node: &&NodeReport| node.members.iter().any(|one| is_connected(one.id));
+        let Some(position) = others.iter().position(knows_one) else { return connected };
+        connected.push(others.swap_remove(position));
     }
 }
 
