@@ -333,6 +333,13 @@ def test_the_lookups(world):
     world.check("DecodeAuthorizationMessage", Refused("message"), {"EncodedMessage": "x"})
 
 
+def test_a_lookup_has_no_session_that_a_stray_parameter_could_limit(world):
+    """Hand-written clients send the same form with each action, and every release accepts that."""
+    form, known = {"DurationSeconds": "900"}, {"AccessKeyId": world.user.access_key[0]}
+    assert world.send("GetCallerIdentity", form=form)["Account"] == ACCOUNT
+    assert world.send("GetAccessKeyInfo", known, form)["Account"] == ACCOUNT
+
+
 @pytest.mark.parametrize("operation", sorted({*MODEL.operation_names} - {*VALID, *LOOKUPS}))
 def test_every_other_operation_is_refused(world, operation):
     with refused("UnsupportedOperation"):

@@ -13,6 +13,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
     type Output = sts::GetAccessKeyInfoResponse;
 
     const OPERATION: &'static str = "GetAccessKeyInfo";
+    const IS_LOOKUP: bool = true;
 
     fn audit_parameters(&self) -> Parameters {
         Parameters::from_message(self)
@@ -38,6 +39,7 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
     type Output = sts::DecodeAuthorizationMessageResponse;
 
     const OPERATION: &'static str = "DecodeAuthorizationMessage";
+    const IS_LOOKUP: bool = true;
 
     fn audit_parameters(&self) -> Parameters {
         Parameters::new()

@@ -17,7 +17,7 @@ use keystead_access::caller::Caller;
 use keystead_access::certificate_session;
 use keystead_access::role_session::{SessionBuilder, source_access_key};
 use keystead_access::sessions::{self, Session, SessionHolder};
-use keystead_api::query::{Fault, STS_NAMESPACE, messages};
+use keystead_api::query::{self, Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, sts};
 use keystead_audit::{Event, Parameters};
 use keystead_policy::{Document, Kind};
@@ -66,6 +66,9 @@ trait Operation: Message {
 
     const OPERATION: &'static str;
 
+    /// A lookup issues no credentials, so none of its unknown parameters can be a lost limit.
+    const IS_LOOKUP: bool = false;
+
     fn audit_parameters(&self) -> Parameters;
 
     /// Builds the response from the request's View.
@@ -77,7 +80,8 @@ fn handle<'a, O: Operation>(
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let input: O = parameters::decode(call.params)?;
+        let decode = if O::IS_LOOKUP { query::decode } else { parameters::decode };
+        let input: O = decode(call.params)?;
         event.set_parameters(input.audit_parameters());
         let output = input.respond(call, event)?;
         Ok(call.format.encode_reply(O::OPERATION, STS_NAMESPACE, call.request_id, &output))
@@ -88,6 +92,7 @@ impl Operation for sts::GetCallerIdentityRequest {
     type Output = sts::GetCallerIdentityResponse;
 
     const OPERATION: &'static str = "GetCallerIdentity";
+    const IS_LOOKUP: bool = true;
 
     fn audit_parameters(&self) -> Parameters {
         Parameters::new()

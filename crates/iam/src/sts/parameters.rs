@@ -1,4 +1,4 @@
-//! Decodes the parameters of an STS request.
+//! Decodes the parameters of an STS request for credentials.
 
 use keystead_api::Message;
 use keystead_api::query::{self as wire, Fault, FaultCode, Params};
