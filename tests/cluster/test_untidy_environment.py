@@ -212,6 +212,14 @@ def test_a_setting_that_may_be_for_keystead_is_not_skipped(machine, tmp_path, na
     assert done.returncode != 0 and error in done.stderr.decode(), done.stderr
 
 
+@pytest.mark.parametrize("file", ["config", "credentials"])
+def test_the_error_names_the_file_with_a_dead_endpoint(machine, tmp_path, file):
+    files = {"config": "[default]\n", "credentials": profile_of("near")}
+    files[file] += CLOSED
+    done = Shell(machine, tmp_path, **files).run(binary(), "key list")
+    assert f"profile default in {tmp_path}/.aws/{file}: " in done.stderr.decode()
+
+
 def test_a_comment_in_latin_1_hides_no_setting(machine, tmp_path):
     profile = default(NOT_UTF8, "endpoint_url = {tls}")
     done = Shell(machine, tmp_path, **profile, **key_of("tls")).run(binary(), "key list")

@@ -90,8 +90,8 @@ fn of_variables(service: &str) -> Option<String> {
 async fn accept_from_profile(url: Option<String>) -> Result<Option<Uri>> {
     let Some(url) = url else { return Ok(None) };
     let (profile, is_named) = (settings::profile_name(), settings::is_profile_named());
-    let is_for_kms =
-        settings::shared_files()?.endpoint_in_services(&profile, "kms") == Some(url.as_str());
+    let files = settings::shared_files()?;
+    let is_for_kms = files.endpoint_in_services(&profile, "kms") == Some(url.as_str());
     if settings::is_profile_binding() || (is_named && is_for_kms) {
         return parse_endpoint(&url).map(Some);
     }
@@ -105,7 +105,8 @@ async fn accept_from_profile(url: Option<String>) -> Result<Option<Uri>> {
     let is_profile_unused = !is_named && settings::has_credentials_in_variables();
     let may_skip = error.is::<OtherService>() || (is_unreachable && is_profile_unused);
     if is_for_kms || !may_skip || settings::is_profile_for_keystead()? {
-        return Err(error.context(format!("profile {profile}")));
+        let file = files.file_with_endpoint(&profile, &url)?;
+        return Err(error.context(format!("profile {profile} in {}", file.display())));
     }
     warn(&format!("the endpoint of profile {profile} is not used: {error:#}"));
     Ok(None)

@@ -118,6 +118,14 @@ impl SharedFiles {
         }
         own.or(profile.get(Setting::EndpointUrl)).map(str::to_owned)
     }
+
+    /// Returns the file in which a profile has this endpoint.
+    pub(crate) fn file_with_endpoint(&self, profile: &str, url: &str) -> Result<PathBuf> {
+        match self.in_credentials(profile).and_then(|section| section.get(Setting::EndpointUrl)) {
+            Some(given) if given == url => credentials_path(),
+            _ => config_path(),
+        }
+    }
 }
 
 pub(crate) fn config_path() -> Result<PathBuf> {
