@@ -173,4 +173,14 @@ mod tests {
         }
         assert!((MAX_ENTRIES / 2..=MAX_ENTRIES).contains(&cache.entries.len()));
     }
+
+    #[test]
+    fn large_sessions_take_no_more_memory_than_small_ones() {
+        let (cache, session_bytes) = (SessionCache::new(), 16 * ENTRY_BYTES);
+        for number in 0..MAX_ENTRIES {
+            let token = format!("{number:A<200}");
+            cache.insert(&token, 0, Arc::new(()), session_bytes, "secret").unwrap();
+        }
+        assert!((MAX_ENTRIES / 64..=MAX_ENTRIES / 16).contains(&cache.entries.len()));
+    }
 }
