@@ -187,6 +187,8 @@ class TestWhatIsKept:
         trail = tmp_path / "trail"
         with serving(tmp_path, {"audit": {"directory": str(trail)}}) as server:
             key = new_key(server.client())
+            # Unlike a change, a use waits until the cluster knows of the node's trail.
+            server.client().encrypt(KeyId=key, Plaintext=b"x")
             server.process.kill()
             server.process.wait()
             shutil.rmtree(trail)
