@@ -47,6 +47,12 @@ def test_a_failed_part_fails_the_run_and_the_others_still_run(clone):
     assert "FAILED: lint" in done.stdout
 
 
+def test_the_report_repeats_the_end_of_a_failed_part_that_names_no_test(clone):
+    clone.part("lint", "seq 1000 1100; echo violation: the node grew; exit 1")
+    closing = clone.run("scripts/test", "lint", "unit").stdout.partition("FAILED: lint")[2]
+    assert "violation: the node grew" in closing and "1000" not in closing.split()
+
+
 def test_a_crash_of_pytest_is_no_skip(clone):
     clone.part("unit", "skipped one check; echo INTERNALERROR; exit 3")
     done = clone.run("scripts/test", "unit")
