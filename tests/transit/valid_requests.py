@@ -48,9 +48,17 @@ class Server:
         self.public_keys = {}
         for key, kind in SIGNERS.items():
             self.public_keys[key] = vault.write(f"keys/{key}", type=kind)["keys"]["1"]["public_key"]
-            signed = vault.write(f"sign/{key}", input=FIRST, salt_length="hash")
-            self.proofs[key] = {"signature": signed["signature"]}
+            self.proofs[key] = {"signature": self.padded_signature(key)}
         self.log_in()
+
+    def padded_signature(self, key: str) -> str:
+        """The length of an ECDSA signature is random. One without padding can also be base64url,
+        and `marshaling_algorithm=jws` would then have another effect on one server alone."""
+        for _ in range(100):
+            signed = self.vault.write(f"sign/{key}", input=FIRST, salt_length="hash")
+            if signed["signature"].endswith("="):
+                return str(signed["signature"])
+        raise AssertionError(f"no signature of the key {key} has padding")
 
     def log_in(self) -> None:
         _, reply = self.vault.send("POST", "/auth/approle/login", self.logins["approle"])
