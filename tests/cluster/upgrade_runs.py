@@ -8,6 +8,7 @@ the AWS SDK with its usual retries behind a load balancer. Prints figures for ea
 those named, and ends with status 1 if a call failed, anything was lost, or transfers do not work.
 """
 
+import itertools
 import random
 import sys
 import threading
@@ -134,9 +135,9 @@ def run(release, full):
             eventually(lambda: versions() == {CLUSTER_VERSION}, PATIENCE_SECONDS, versions)
         else:
             assert versions() == {release.cluster_version}
-        for number, (key, blob) in enumerate(load.written):
-            kms = cluster.nodes[number % len(cluster.nodes)].client()
-            if number % 20 == 0 and kms.decrypt(CiphertextBlob=blob)["Plaintext"] != key.encode():
+        clients = itertools.cycle([node.client() for node in cluster.nodes])
+        for key, blob in load.written[::20]:
+            if next(clients).decrypt(CiphertextBlob=blob)["Plaintext"] != key.encode():
                 load.failures.append(f"{key} is lost")
         load.failures += sorted(alarms | alarms_of(cluster))
         for node in cluster.nodes:
