@@ -100,7 +100,7 @@ build_for_use() {
   [ -z "${KEYSTEAD_BIN:-}" ] || return 0
   need "$PROGRAMS_OF_BUILD"
   need_toolchain
-  say "building; that takes some ten minutes the first time"
+  say "building; that takes 10 to 20 minutes the first time"
   cargo build "${QUICKSTART[@]}"
 }
 
