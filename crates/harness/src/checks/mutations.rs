@@ -28,6 +28,8 @@ const CONNECTIONS: usize = 16;
 const KEY_COUNT: usize = 20;
 const CIPHERTEXT_COUNT: usize = 8;
 const MEBIBYTE: u64 = 1 << 20;
+/// An ephemeral node keeps this many MiB of its latest audit records. A run fills that space.
+const KEPT_RECORDS_MIB: u64 = 32;
 const MAX_PANICS_SHOWN: usize = 10;
 const MAX_ATTEMPTS: usize = 3;
 
@@ -39,7 +41,8 @@ pub struct Options {
     /// Number of requests: half mutated and half damaged, split evenly between AWS JSON and gRPC.
     #[arg(long, default_value_t = 100_000)]
     requests: usize,
-    /// Limit on the node's memory growth after the first tenth of the requests, in MiB.
+    /// Limit on the node's memory growth after the first tenth of the requests, in MiB. The audit
+    /// records that the node keeps in memory come on top.
     #[arg(long, default_value_t = 50)]
     growth: u64,
 }
@@ -74,7 +77,8 @@ pub async fn run(options: &Options) -> Result<CheckReport> {
     };
     let after = node.resident_bytes()?;
     let grown = after.saturating_sub(before) / MEBIBYTE;
-    outcome.require(grown < options.growth, || format!("the node grew by {grown} MiB"));
+    let limit = options.growth + KEPT_RECORDS_MIB;
+    outcome.require(grown < limit, || format!("the node grew by {grown} MiB, of {limit} allowed"));
     counts.report_violations(&job.catalogue.names(), &mut outcome);
     Client::new(node.target().clone())
         .call_ok("ListKeys", &json!({}))
