@@ -24,6 +24,8 @@ SAYS = (
     "cannot be used",
     "cannot use",
     "cannot open",
+    # A certificate with a flipped bit can still be well formed.
+    "is not signed by the cluster's authority",
 )
 
 
