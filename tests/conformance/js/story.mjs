@@ -17,6 +17,7 @@ import {
   GenerateDataKeyCommand,
   GetPublicKeyCommand,
   KMSClient,
+  ListKeysCommand,
   ListResourceTagsCommand,
   ReEncryptCommand,
   ScheduleKeyDeletionCommand,
@@ -101,8 +102,11 @@ async function names(key) {
     b: "2",
   });
 
+  // Other tests may have left thousands of keys. This size gives several pages, but never very many.
+  const { Keys } = await send(ListKeysCommand, { Limit: 1000 });
+  const pageSize = Math.ceil(Keys.length / 2);
   const listed = new Set();
-  for await (const page of paginateListKeys({ client: kms, pageSize: 2 }, {})) {
+  for await (const page of paginateListKeys({ client: kms, pageSize }, {})) {
     page.Keys.forEach((entry) => listed.add(entry.KeyId));
   }
   assert.ok(listed.has(key.KeyId));
