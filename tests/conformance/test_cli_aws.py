@@ -67,8 +67,10 @@ def test_a_key_and_its_uses(aws, tmp_path):
 def test_listings_are_paged_by_the_command(aws):
     for _ in range(3):
         aws("kms", "create-key")
-    listed = aws("kms", "list-keys", "--page-size", "1")["Keys"]
-    assert len(listed) >= 3
+    # Other tests may have left thousands of keys, for which small pages would take minutes.
+    count = len(aws("kms", "list-keys", "--no-paginate", "--limit", "1000")["Keys"])
+    listed = aws("kms", "list-keys", "--page-size", count // 2)["Keys"]
+    assert len(listed) >= count >= 3
     assert len({entry["KeyId"] for entry in listed}) == len(listed)
 
 

@@ -137,15 +137,18 @@ pub async fn read(story: &mut Story, kms: &Client, key: &Key) -> Result<(), Fail
     story.equal("KeyId", reply.key_id(), Some(key.arn.as_str()))
 }
 
-/// All keys, two at a time, through the SDK's own paginator.
+/// All keys, in several pages, through the SDK's own paginator.
 pub async fn list(story: &mut Story, kms: &Client, keys: &[&Key]) -> Result<(), Failure> {
-    let sent = kms.list_keys().into_paginator().page_size(2).send().try_collect().await;
+    // Other tests may have left thousands of keys, for which small pages would take minutes.
+    let first = story.answered("list the first keys", kms.list_keys().limit(1000).send().await)?;
+    let size = first.keys().len().div_ceil(2);
+    let sent = kms.list_keys().into_paginator().page_size(size as i32).send().try_collect().await;
     let pages = story.answered("list all keys", sent)?;
     let mut found = BTreeSet::new();
     for (at, page) in pages.iter().enumerate() {
         let last = at + 1 == pages.len();
         story.equal("Truncated", page.truncated(), !last)?;
-        story.holds("the page is full", last || page.keys().len() == 2)?;
+        story.holds("the page is full", last || page.keys().len() == size)?;
         for entry in page.keys() {
             let arn = story.present("KeyArn", entry.key_arn())?;
             story.holds("no key is listed twice", found.insert(arn))?;
