@@ -25,3 +25,5 @@ def test_a_public_key_policy_is_marked(tab, kms, arn):
         tab.check()
         tab.open("key", id=arn)
         assert ("opens this key to every account" in tab.text) == is_public
+    # The tests share the cluster, and later ones expect that a new user can reach no key.
+    kms.put_key_policy(KeyId=arn, Policy=text_of(policy(statement())))
