@@ -33,7 +33,8 @@ def bao(tmp_path):
         yield vault
 
 
-@pytest.fixture(scope="session")
+# Even idle nodes are busy with this log, so they must not run beside the tests of other modules.
+@pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     """Three nodes with TLS that log everything, and accept the tokens of `ISSUER`."""
     (keys := tmp_path_factory.mktemp("issuer") / "jwks.json").write_text(ISSUER.jwks())
