@@ -8,5 +8,9 @@ use keystead_crypto::allocator::{MiMalloc, ZeroingAllocator};
 static ALLOCATOR: ZeroingAllocator<MiMalloc> = ZeroingAllocator::with_inner(MiMalloc);
 
 fn main() -> std::process::ExitCode {
+    #[cfg(feature = "s3")]
+    keystead_aws_drivers::install_s3();
+    #[cfg(feature = "kms-seal")]
+    keystead_aws_drivers::install_kms();
     keystead::run(env!("KEYSTEAD_BUILT_FROM"))
 }

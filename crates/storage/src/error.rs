@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-pub(crate) type Result<T> = std::result::Result<T, StorageError>;
+pub type Result<T> = std::result::Result<T, StorageError>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
@@ -40,7 +40,7 @@ impl StorageError {
         Self { kind, message: message.to_string() }
     }
 
-    pub(crate) fn other(message: impl fmt::Display) -> Self {
+    pub fn other(message: impl fmt::Display) -> Self {
         Self::new(ErrorKind::Other, message)
     }
 

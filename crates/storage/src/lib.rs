@@ -7,15 +7,12 @@
 //! ```
 #![forbid(unsafe_code)]
 
-#[cfg(feature = "aws-sdk")]
-pub mod aws_defaults;
 mod directory;
 pub mod driver;
 mod error;
 mod location;
 mod pace;
 mod retry;
-#[cfg_attr(not(feature = "s3"), path = "s3/absent.rs")]
 mod s3;
 mod storage;
 #[cfg(any(test, feature = "testkit"))]
@@ -26,7 +23,8 @@ mod versions;
 
 pub use directory::{DRAFT_SUFFIX, remove_if_exists};
 pub use driver::{Driver, Operation};
-pub use error::{ErrorKind, StorageError};
+pub use error::{ErrorKind, Result, StorageError};
 pub use location::{Location, S3Location};
+pub use s3::install_s3_driver;
 pub use storage::Storage;
 pub use versions::{VersionedFile, Versions};

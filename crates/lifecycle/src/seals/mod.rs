@@ -12,7 +12,6 @@ mod change;
 mod error;
 mod gate;
 mod handover;
-#[cfg_attr(not(feature = "kms-seal"), path = "no_kms.rs")]
 mod kms;
 mod open_seals;
 mod prepared;
@@ -30,7 +29,7 @@ pub use error::SealChangeError;
 pub use gate::{OpenedSeal, UnsealError, UnsealGate};
 pub use handover::check_holders;
 pub use keystead_hsm::Pkcs11Key;
-pub use kms::KmsKey;
+pub use kms::{KmsDriver, KmsKey, install_kms_driver};
 pub use open_seals::keep_seals_open;
 pub use prepared::{NextRootKey, PreparedChanges};
 pub use root_rotation::ManualSealOptions;

@@ -17,7 +17,7 @@ use crate::error::{ErrorKind, Result, StorageError};
 use crate::location::Location;
 use crate::pace::{Call, Pace};
 use crate::retry::{Patience, Retries, within};
-use crate::s3::S3Driver;
+use crate::s3::s3_driver;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const ESSENTIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ impl Storage {
                 Self { pace: None, ..Self::with_driver(name, driver) }
             }
             Location::S3(s3) => {
-                let driver = Arc::new(S3Driver::new(s3.clone()));
+                let driver = s3_driver(s3);
                 Self { pace: Some(Pace::of_bucket(s3)), ..Self::with_driver(name, driver) }
             }
         }

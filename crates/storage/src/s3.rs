@@ -1,4 +1,6 @@
-//! The driver for S3 in builds without the AWS SDK. Each request fails, and says why.
+//! The driver for S3, which the binary installs from `keystead-aws-drivers`.
+
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 
@@ -8,16 +10,27 @@ use crate::location::S3Location;
 
 const ABSENT: &str = "this program was built without the feature `s3`, and cannot call it";
 
-pub(crate) struct S3Driver;
+type NewDriver = fn(S3Location) -> Arc<dyn Driver>;
 
-impl S3Driver {
-    pub fn new(_location: S3Location) -> Self {
-        Self
+static NEW_DRIVER: OnceLock<NewDriver> = OnceLock::new();
+
+/// Sets the function that makes the driver of each bucket. Only the first call has an effect.
+pub fn install_s3_driver(new_driver: NewDriver) {
+    NEW_DRIVER.get_or_init(|| new_driver);
+}
+
+pub(crate) fn s3_driver(location: &S3Location) -> Arc<dyn Driver> {
+    match NEW_DRIVER.get() {
+        Some(new_driver) => new_driver(location.clone()),
+        None => Arc::new(AbsentDriver),
     }
 }
 
+/// The driver in builds without AWS's SDK. Each request fails, and says why.
+struct AbsentDriver;
+
 #[async_trait]
-impl Driver for S3Driver {
+impl Driver for AbsentDriver {
     async fn list(&self, _: &ListRequest<'_>) -> Result<Page> {
         Err(StorageError::other(ABSENT))
     }

@@ -19,13 +19,14 @@ use aws_sdk_s3::types::ObjectVersion;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, stream};
+use keystead_storage::driver::{
+    Contents, Cursor, Download, Driver, ListRequest, Page, ReadRequest, Version,
+};
+use keystead_storage::{ErrorKind, Result, S3Location, StorageError};
 use md5::{Digest, Md5};
 use tokio::sync::OnceCell;
 
 use crate::aws_defaults::aws_defaults;
-use crate::driver::{Contents, Cursor, Download, Driver, ListRequest, Page, ReadRequest, Version};
-use crate::error::{ErrorKind, Result, StorageError};
-use crate::location::S3Location;
 use errors::{convert, with_cause};
 
 /// A large upload has a long timeout, which it should not spend on connecting.
