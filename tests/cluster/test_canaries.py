@@ -137,7 +137,8 @@ def files(folder):
 
 def test_are_nowhere_but_where_they_belong(tmp_path):
     log = tmp_path / "keys"
-    with unformed(environment={"SSLKEYLOGFILE": str(log), "KEYSTEAD_LOG": LEVEL}) as cluster:
+    environment = {"SSLKEYLOGFILE": str(log), "KEYSTEAD_TEST_TLS_KEYS": "1", "KEYSTEAD_LOG": LEVEL}
+    with unformed(environment=environment) as cluster:
         links = [Link(node.peers) for node in cluster.nodes]
         for node, link in zip(cluster.nodes, links, strict=True):
             link.kept = []

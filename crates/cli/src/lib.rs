@@ -84,12 +84,12 @@ use keystead_types::build_info;
 use rustix::fs::Mode;
 use tokio::runtime::Builder;
 
-/// The version, with a suffix for optional features of this build.
-#[cfg(feature = "test-clock")]
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+test-clock");
-
-#[cfg(not(feature = "test-clock"))]
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The version, with a suffix if tests can change this build's behaviour.
+const VERSION: &str = if keystead_test_hooks::ENABLED {
+    concat!(env!("CARGO_PKG_VERSION"), "+test-clock")
+} else {
+    env!("CARGO_PKG_VERSION")
+};
 
 /// A self-hosted key management service that speaks the AWS KMS API.
 #[derive(Parser)]

@@ -192,7 +192,6 @@ async fn start(
         options.diverged_states =
             Some(Arc::new(DivergedStateFiles::new(folder.clone(), keyring.clone())));
     }
-    #[cfg(feature = "test-clock")]
     apply_test_overrides(&mut options);
     let node = Node::start(options).await?;
     Ok(RegionServer::new(region.clone(), node, keyring))
@@ -200,13 +199,11 @@ async fn start(
 
 /// Applies test settings from the environment: a lower cluster version imitates an older release,
 /// and frequent snapshots imitate a node that has run for a long time.
-#[cfg(feature = "test-clock")]
 fn apply_test_overrides(options: &mut NodeOptions) {
-    let wanted = |name: &str| std::env::var(name).ok()?.parse::<u64>().ok();
-    if let Some(version) = wanted("KEYSTEAD_TEST_UNDERSTANDS") {
-        options.max_cluster_version = u32::try_from(version).unwrap_or(u32::MAX);
+    if let Some(version) = keystead_test_hooks::max_cluster_version() {
+        options.max_cluster_version = version;
     }
-    if let Some(entries) = wanted("KEYSTEAD_TEST_SNAPSHOT_EVERY") {
+    if let Some(entries) = keystead_test_hooks::snapshot_threshold() {
         options.timings.snapshot_threshold = entries;
         options.timings.trailing_entries = entries * 2 / 5;
     }

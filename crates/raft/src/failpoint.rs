@@ -1,11 +1,8 @@
-//! Named points at which a test can crash the process.
-//!
-//! With the feature `failpoints` and `KEYSTEAD_CRASH_AT=name:count` in the environment, the
-//! process aborts when it passes the point of that name for the `count`-th time. Without the
-//! feature the points cost nothing.
+//! Named points at which a test can crash a development build. In a release build they cost nothing.
+
+pub(crate) use keystead_test_hooks::crash_point;
 
 /// All crash points, in order: log write, sync, apply, snapshot, log purge, snapshot installation.
-#[cfg(feature = "failpoints")]
 pub const CRASH_POINTS: [&str; 19] = [
     LOG_BEFORE_WRITE,
     LOG_AFTER_WRITE,
@@ -47,29 +44,3 @@ pub(crate) const INSTALL_AFTER_MARK: &str = "install_after_mark";
 pub(crate) const INSTALL_AFTER_WIPE: &str = "install_after_wipe";
 pub(crate) const INSTALL_AFTER_ROWS: &str = "install_after_rows";
 pub(crate) const INSTALL_AFTER_UNMARK: &str = "install_after_clear";
-
-#[cfg(not(feature = "failpoints"))]
-#[inline(always)]
-pub(crate) fn crash_point(_name: &str) {}
-
-/// Aborts the process on the `count`-th call with this name, if `KEYSTEAD_CRASH_AT=name:count`.
-#[cfg(feature = "failpoints")]
-pub(crate) fn crash_point(name: &str) {
-    use std::sync::OnceLock;
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    static TARGET: OnceLock<Option<(String, u64)>> = OnceLock::new();
-    static HIT_COUNT: AtomicU64 = AtomicU64::new(0);
-
-    let target = TARGET.get_or_init(|| {
-        let setting = std::env::var("KEYSTEAD_CRASH_AT").ok()?;
-        let (name, count) = setting.split_once(':')?;
-        Some((name.to_owned(), count.parse().ok()?))
-    });
-    if let Some((wanted, count)) = target
-        && wanted == name
-        && HIT_COUNT.fetch_add(1, Ordering::SeqCst) + 1 == *count
-    {
-        std::process::abort();
-    }
-}

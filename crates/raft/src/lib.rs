@@ -92,7 +92,6 @@ pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
 pub use disk_verdict::{DiskVerdict, RolledBack};
 pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
-#[cfg(feature = "failpoints")]
 pub use failpoint::CRASH_POINTS;
 pub use fork::{Fork, ForkCause};
 pub use inbox::Inbox;

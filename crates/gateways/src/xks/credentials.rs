@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_region::clock;
 use keystead_sigv4::{self as sigv4, ExpectedScope, SigningKey};
+use keystead_test_hooks::{shift_clock, skew_clock};
+use keystead_types::UnixMillis;
 use zeroize::Zeroizing;
 
 use super::refusal::Refusal;
@@ -55,7 +56,7 @@ impl Credentials {
         let mut refusal = Refusal::UnknownAccessKey;
         for (_, secret) in entries.iter().filter(|(id, _)| id == claim.access_key_id) {
             let key = SigningKey::derive(secret, claim.scope_date, claim.region, claim.service);
-            match sigv4::verify(request, &without_id, &key, clock::now(), &expect) {
+            match sigv4::verify(request, &without_id, &key, now(), &expect) {
                 Ok(()) => return Ok(()),
                 Err(rejection) => refusal = rejection.into(),
             }
@@ -100,4 +101,10 @@ fn parse(number: usize, line: &str) -> Result<Credential> {
         tracing::warn!(line = number, "a secret in --credentials is too short for AWS");
     }
     Ok((id.to_owned(), secret.to_owned().into()))
+}
+
+/// Returns the time against which signatures are checked.
+fn now() -> UnixMillis {
+    let elapsed = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    UnixMillis(shift_clock(skew_clock(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))))
 }

@@ -337,9 +337,6 @@ impl std::fmt::Debug for NodeTlsIdentity {
     }
 }
 
-#[cfg(all(feature = "test-tls-keys", not(debug_assertions)))]
-compile_error!("the feature test-tls-keys gives TLS keys away and must not be in a release build");
-
 /// Whether `chain` is signed by the CA `authority` (DER) and names a node of `cluster`.
 pub fn is_member_certificate(
     cluster: ClusterId,
@@ -422,9 +419,18 @@ fn server_config(
     config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![b"h2".to_vec()];
     assert_approved(config.fips());
-    #[cfg(feature = "test-tls-keys")]
-    (config.key_log = Arc::new(rustls::KeyLogFile::new()));
+    config.key_log = key_log();
     Ok(config)
+}
+
+/// Lets a test read the traffic between the nodes of a development build.
+#[expect(clippy::disallowed_types, reason = "a release build never takes the first branch")]
+fn key_log() -> Arc<dyn rustls::KeyLog> {
+    if keystead_test_hooks::logs_tls_keys() {
+        Arc::new(rustls::KeyLogFile::new())
+    } else {
+        Arc::new(rustls::NoKeyLog)
+    }
 }
 
 fn client_config(
@@ -437,7 +443,6 @@ fn client_config(
         .with_client_cert_resolver(resolver);
     config.alpn_protocols = vec![b"h2".to_vec()];
     assert_approved(config.fips());
-    #[cfg(feature = "test-tls-keys")]
-    (config.key_log = Arc::new(rustls::KeyLogFile::new()));
+    config.key_log = key_log();
     Ok(config)
 }
