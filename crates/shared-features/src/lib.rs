@@ -1,8 +1,5 @@
-//! This crate has no code. Its manifest turns on the features that outside crates have in the tests.
+//! This crate has no code. It depends on the libraries that otherwise only tests use.
 //!
-//! Cargo compiles a crate again when its features change, and with it every crate that uses it.
-//! `scripts/quickstart` builds this crate beside the program, so that `scripts/test` finds those
-//! dependencies compiled. `scripts/check-shared-features` names the features that are missing here.
-//!
-//! `cargo hakari` does the same with a crate on which all others depend. Nothing depends on this
-//! one, so that features for tests, such as tokio's `test-util`, stay out of the packages.
+//! Those libraries turn on features of the program's own dependencies. Cargo unites the features of all
+//! members of the workspace, so with this member, `cargo run` and `cargo test` compile each dependency
+//! once. `scripts/checks/shared-features` names what is missing here.
