@@ -11,6 +11,7 @@ use keystead_iam::declared::PlanRun;
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
 
+use super::forwarding::forward_to_handlers;
 use super::guarded::Guarded;
 use super::service::AdminService;
 use super::{
@@ -18,8 +19,51 @@ use super::{
     repair, services, status, withdraw,
 };
 
-#[tonic::async_trait]
-impl Admin for AdminService {
+forward_to_handlers! {
+    impl Admin;
+    type RepairStream = repair::RepairStream;
+    type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
+    fn status(StatusRequest) -> StatusResponse;
+    fn members(proto::MembersRequest) -> proto::MembersResponse;
+    fn rotate_authority(proto::RotateAuthorityRequest) -> proto::RotateAuthorityResponse;
+    fn repair(proto::RepairRequest) -> <AdminService as Admin>::RepairStream;
+    fn promote(proto::PromoteRequest) -> proto::ChangeResponse;
+    fn remove(proto::RemoveRequest) -> proto::ChangeResponse;
+    fn transfer_leadership(proto::TransferLeadershipRequest) -> proto::ChangeResponse;
+    fn issue_node_certificate(proto::IssueNodeCertificateRequest) -> proto::IssueNodeCertificateResponse;
+    fn create_join_token(proto::CreateJoinTokenRequest) -> proto::CreateJoinTokenResponse;
+    fn create_account(proto::CreateAccountRequest) -> proto::CreateAccountResponse;
+    fn list_clock_leaps(proto::ListClockLeapsRequest) -> proto::ClockLeapsResponse;
+    fn confirm_time(proto::ConfirmTimeRequest) -> proto::ConfirmTimeResponse;
+    fn reset_time(proto::ResetTimeRequest) -> proto::ResetTimeResponse;
+    fn list_accounts(proto::ListAccountsRequest) -> proto::ListAccountsResponse;
+    fn set_account_suspended(proto::SetAccountSuspendedRequest) -> proto::SetAccountSuspendedResponse;
+    fn revoke_sessions(proto::RevokeSessionsRequest) -> proto::RevokeSessionsResponse;
+    fn show_region(proto::ShowRegionRequest) -> proto::RegionCard;
+    fn add_region_peer(proto::AddRegionPeerRequest) -> proto::ChangeResponse;
+    fn remove_region_peer(proto::RemoveRegionPeerRequest) -> proto::ChangeResponse;
+    fn list_region_peers(proto::ListRegionPeersRequest) -> proto::ListRegionPeersResponse;
+    fn fail_over(proto::FailOverRequest) -> proto::FailOverResponse;
+    fn report_regions(proto::ReportRegionsRequest) -> proto::ReportRegionsResponse;
+    fn add_service(proto::AddServiceRequest) -> proto::ServiceKey;
+    fn list_services(proto::ListServicesRequest) -> proto::ListServicesResponse;
+    fn set_service_suspended(proto::SetServiceSuspendedRequest) -> proto::SetServiceSuspendedResponse;
+    fn create_service_key(proto::CreateServiceKeyRequest) -> proto::ServiceKey;
+    fn delete_service_key(proto::DeleteServiceKeyRequest) -> proto::DeleteServiceKeyResponse;
+    fn plan_declared(proto::PlanDeclaredRequest) -> proto::PlanDeclaredResponse;
+    fn apply_declared(proto::ApplyDeclaredRequest) -> <AdminService as Admin>::ApplyDeclaredStream;
+    fn explain(proto::ExplainRequest) -> proto::ExplainResponse;
+    fn who_can(proto::WhoCanRequest) -> proto::WhoCanResponse;
+    fn erasure_status(proto::ErasureStatusRequest) -> proto::ErasureStatusResponse;
+    fn report(proto::ReportRequest) -> proto::ReportResponse;
+    fn record_drill(proto::RecordDrillRequest) -> proto::RecordDrillResponse;
+    fn withdraw_key(proto::WithdrawKeyRequest) -> proto::WithdrawKeyResponse;
+    fn review(proto::ReviewRequest) -> proto::ReviewResponse;
+    fn acknowledge_audit_gap(proto::AcknowledgeAuditGapRequest) -> proto::AcknowledgeAuditGapResponse;
+    fn audit(proto::AuditRequest) -> proto::AuditResponse;
+}
+
+impl AdminService {
     async fn status(
         &self,
         request: Request<StatusRequest>,
@@ -52,12 +96,10 @@ impl Admin for AdminService {
         if input.begin { call.change(work).await } else { call.read(work).await }
     }
 
-    type RepairStream = repair::RepairStream;
-
     async fn repair(
         &self,
         request: Request<proto::RepairRequest>,
-    ) -> Result<Response<Self::RepairStream>, Status> {
+    ) -> Result<Response<<Self as Admin>::RepairStream>, Status> {
         let input = request.get_ref();
         let call = self
             .call(&request, "Repair", &input.region)
@@ -417,12 +459,10 @@ impl Admin for AdminService {
         .await
     }
 
-    type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
-
     async fn apply_declared(
         &self,
         request: Request<proto::ApplyDeclaredRequest>,
-    ) -> Result<Response<Self::ApplyDeclaredStream>, Status> {
+    ) -> Result<Response<<Self as Admin>::ApplyDeclaredStream>, Status> {
         let input = request.get_ref();
         let call = self
             .call(&request, "ApplyDeclared", &input.region)

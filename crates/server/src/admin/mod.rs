@@ -15,6 +15,7 @@ mod clock;
 mod declared_state;
 mod errors;
 mod fail_over;
+mod forwarding;
 mod guarded;
 mod handlers;
 mod history_choice;

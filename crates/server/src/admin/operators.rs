@@ -16,12 +16,23 @@ use zeroize::Zeroizing;
 
 use super::audited::describe_secrets;
 use super::errors::{change_failed, failed_precondition, internal, seal_change_failed};
+use super::forwarding::forward_to_handlers;
 use super::guarded::Guarded;
 use super::operator_tls::check_operator_name;
 use super::service::AdminService;
 
-#[tonic::async_trait]
-impl Operators for AdminService {
+forward_to_handlers! {
+    impl Operators;
+    fn list_excluded_operators(proto::ListExcludedOperatorsRequest) -> proto::ListExcludedOperatorsResponse;
+    fn set_operator_excluded(proto::SetOperatorExcludedRequest) -> proto::SetOperatorExcludedResponse;
+    fn dual_control_status(proto::DualControlStatusRequest) -> proto::DualControlStatusResponse;
+    fn set_dual_control(proto::SetDualControlRequest) -> proto::SetDualControlResponse;
+    fn approve(proto::ApproveRequest) -> proto::ApproveResponse;
+    fn cancel_approval(proto::CancelApprovalRequest) -> proto::CancelApprovalResponse;
+    fn collect_share(proto::CollectShareRequest) -> proto::CollectShareResponse;
+}
+
+impl AdminService {
     async fn list_excluded_operators(
         &self,
         request: Request<proto::ListExcludedOperatorsRequest>,

@@ -26,6 +26,7 @@ use zeroize::Zeroizing;
 
 use super::audited::{describe_result, describe_secrets};
 use super::errors::{change_failed, seal_change_failed};
+use super::forwarding::forward_to_handlers;
 use super::guarded::Guarded;
 use super::operator_tls::check_operator_name;
 use super::service::AdminService;
@@ -35,8 +36,27 @@ use crate::served_region::ServedRegion;
 /// How long a call tries to open the seals if it needs the result only to add warnings.
 const SEAL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[tonic::async_trait]
-impl RootOfTrust for AdminService {
+forward_to_handlers! {
+    impl RootOfTrust;
+    type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
+    fn seal_status(proto::SealStatusRequest) -> proto::SealStatusResponse;
+    fn unseal(proto::UnsealRequest) -> proto::UnsealResponse;
+    fn seal_node(proto::SealNodeRequest) -> proto::SealNodeResponse;
+    fn add_seal(proto::AddSealRequest) -> proto::AddSealResponse;
+    fn confirm_seal(proto::ConfirmSealRequest) -> proto::ConfirmSealResponse;
+    fn remove_seals(proto::RemoveSealsRequest) -> proto::RemoveSealsResponse;
+    fn domain_key_status(proto::DomainKeyStatusRequest) -> proto::DomainKeyStatusResponse;
+    fn rotate_domain_key(proto::RotateDomainKeyRequest) -> proto::RotateDomainKeyResponse;
+    fn prepare_root(proto::PrepareRootRequest) -> proto::PrepareRootResponse;
+    fn rotate_root(proto::RotateRootRequest) -> proto::RotateRootResponse;
+    fn break_glass(proto::BreakGlassRequest) -> proto::BreakGlassResponse;
+    fn salvage_key(proto::SalvageKeyRequest) -> proto::SalvageKeyResponse;
+    fn choose_history(proto::ChooseHistoryRequest) -> proto::ChooseHistoryResponse;
+    fn backup_schedule(proto::BackupScheduleRequest) -> proto::BackupScheduleResponse;
+    fn create_backup(proto::CreateBackupRequest) -> <AdminService as RootOfTrust>::CreateBackupStream;
+}
+
+impl AdminService {
     async fn seal_status(
         &self,
         request: Request<proto::SealStatusRequest>,
@@ -388,12 +408,10 @@ impl RootOfTrust for AdminService {
         call.read(async { backup_status::describe(self.served_region(&input.region)?).await }).await
     }
 
-    type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
-
     async fn create_backup(
         &self,
         request: Request<proto::CreateBackupRequest>,
-    ) -> Result<Response<Self::CreateBackupStream>, Status> {
+    ) -> Result<Response<<Self as RootOfTrust>::CreateBackupStream>, Status> {
         let input = request.get_ref();
         let call =
             self.call(&request, "CreateBackup", &input.region).with_flag("local", input.local);
