@@ -2,7 +2,7 @@
 //! per line from standard input, in the format of `tests/policies` with a single decision, and
 //! writes one result per line to standard output.
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/it/support/mod.rs"]
 mod support;
 
 use std::io::{self, BufRead, Write};

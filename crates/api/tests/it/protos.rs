@@ -2,8 +2,6 @@
 //! type of the protos, and every enum value. `KEYSTEAD_BLESS=1 cargo test -p keystead-api` accepts
 //! a change.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 use std::fmt::Write;
 use std::path::Path;
 use std::{env, fs};

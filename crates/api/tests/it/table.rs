@@ -1,7 +1,5 @@
 //! Checks that the generated tables match AWS's service models, member by member.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 use std::collections::BTreeSet;
 
 use keystead_api::query::{EMPTY_RESULT_RESPONSES, FaultCode};
@@ -11,17 +9,17 @@ use serde_json::{Map, Value};
 
 /// The model of KMS: every operation with its input, output and errors.
 fn kms_model() -> Map<String, Value> {
-    serde_json::from_str(include_str!("data/operations.json")).unwrap()
+    serde_json::from_str(include_str!("../data/operations.json")).unwrap()
 }
 
 /// The model of the IAM operations that Keystead serves.
 fn iam_model() -> Map<String, Value> {
-    serde_json::from_str(include_str!("data/iam-operations.json")).unwrap()
+    serde_json::from_str(include_str!("../data/iam-operations.json")).unwrap()
 }
 
 /// The model of the STS operations that Keystead serves.
 fn sts_model() -> Map<String, Value> {
-    serde_json::from_str(include_str!("data/sts-operations.json")).unwrap()
+    serde_json::from_str(include_str!("../data/sts-operations.json")).unwrap()
 }
 
 /// The STS operations, except the one that is internal to AWS's services.

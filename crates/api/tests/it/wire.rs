@@ -1,7 +1,5 @@
 //! Tests of both wire formats: decoding, error messages, encoding and `Debug` output.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

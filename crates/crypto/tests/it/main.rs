@@ -20,6 +20,7 @@ mod region;
 mod seal;
 mod vault;
 mod vectors;
+mod wycheproof;
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,9 @@
 //! Compares the evaluator with the reference evaluator (`naive`) on random cases.
 //! `KEYSTEAD_POLICY_CASES` sets the number of cases, and `KEYSTEAD_POLICY_SEED` the first seed.
 
-mod support;
-
 use std::collections::HashMap;
 
-use support::{Answer, CompiledCase, cases, naive};
+use crate::support::{Answer, CompiledCase, cases, naive};
 
 fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))

@@ -1,15 +1,14 @@
 //! Tests that the policies under `tests/policies` give their documented decisions.
 
-mod support;
-
 use keystead_policy::RulesVersion;
 use serde_json::Value;
-use support::json_cases::{parse_case, to_list, to_static_str};
-use support::{CompiledCase, naive};
+
+use crate::support::json_cases::{parse_case, to_list, to_static_str};
+use crate::support::{CompiledCase, naive};
 
 /// Cases with their verdicts under `RulesVersion::Version8` and `RulesVersion::Current`. The stored state of
 /// version 8 clusters depends on the former, so no line of the file may ever change.
-const VERDICTS: &str = include_str!("data/verdicts.txt");
+const VERDICTS: &str = include_str!("../data/verdicts.txt");
 
 #[test]
 fn example_policies_give_their_documented_decisions() {

@@ -1,7 +1,6 @@
 //! Tests that grants created from grants allow no more than their ancestors, and who may retire a
 //! grant. `KEYSTEAD_GRANT_TREES` sets the number of grant chains, and `KEYSTEAD_POLICY_SEED` the
 //! first seed.
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use fastrand::Rng;
 use keystead_policy::{

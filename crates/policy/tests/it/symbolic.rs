@@ -1,5 +1,4 @@
 //! Compares the solver with the evaluator, which judges its examples and many random requests.
-#![allow(clippy::unwrap_used)]
 
 use fastrand::Rng;
 use keystead_policy::symbolic::{

@@ -9,7 +9,7 @@ use keystead_api::shape::{Kind, MemberShape, ValueShape};
 use keystead_api::{Message, Wire, decode};
 use serde_json::{Map, Value, json};
 
-use crate::operations::{self, Visitor};
+use super::operations::{self, Visitor};
 
 #[test]
 fn botocore_forms_decode_to_the_expected_requests() {
@@ -26,7 +26,7 @@ fn botocore_forms_decode_to_the_expected_requests() {
         }
     }
 
-    let mut forms = Forms(serde_json::from_str(include_str!("../data/iam-forms.json")).unwrap());
+    let mut forms = Forms(serde_json::from_str(include_str!("../../data/iam-forms.json")).unwrap());
     operations::each_operation(&mut forms);
     assert!(forms.0.is_empty());
 }

@@ -9,7 +9,7 @@ use proptest::sample::select;
 use proptest::test_runner::{Config, TestRunner};
 use serde_json::{Map, Value};
 
-use crate::operations::{self, Visitor};
+use super::operations::{self, Visitor};
 
 /// Generates the members of a message. Most are present, and many are invalid.
 fn arbitrary_object(shape: &'static MessageShape) -> BoxedStrategy<Value> {

@@ -1,7 +1,5 @@
 //! Tests of the query protocol: decoding and rejecting forms, and writing XML.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 mod clients;
 mod forms;
 mod operations;

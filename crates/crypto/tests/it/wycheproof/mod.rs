@@ -3,7 +3,6 @@
 //! Valid vectors must be accepted with the right result, and invalid ones rejected. Skipped vectors
 //! are counted by reason, and all counts are asserted, so that no vector is skipped unnoticed. Run
 //! with `--nocapture` to see the counts.
-#![allow(clippy::unwrap_used)]
 
 mod agreement;
 mod kem;

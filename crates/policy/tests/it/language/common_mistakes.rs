@@ -2,7 +2,7 @@
 
 use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, Verdict, decide};
 
-use crate::{KEY, alice, parse_key_policy, policy_with_statement};
+use super::{KEY, alice, parse_key_policy, policy_with_statement};
 
 /// Whether the statement with body `rest` allows `kms:Encrypt`. A deny is added to an allow-all.
 pub(super) fn allows_encrypt(

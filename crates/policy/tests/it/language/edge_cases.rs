@@ -7,8 +7,8 @@ use keystead_policy::{
     decide_retirement,
 };
 
-use crate::common_mistakes::allows_encrypt;
-use crate::{KEY, alice, parse_key_policy, policy_with_statement};
+use super::common_mistakes::allows_encrypt;
+use super::{KEY, alice, parse_key_policy, policy_with_statement};
 
 const ALLOW: &str = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*""#;
 

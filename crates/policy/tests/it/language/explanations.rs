@@ -6,7 +6,7 @@ use keystead_policy::{
     can_put_key_policy, decide, explain,
 };
 
-use crate::{KEY, alice, parse_key_policy, policy_with_statement};
+use super::{KEY, alice, parse_key_policy, policy_with_statement};
 
 #[test]
 fn explanations_name_the_statement_and_the_reasons() {
@@ -116,7 +116,7 @@ fn without_a_key_policy_only_the_owning_account_is_allowed() {
     assert!(!ask(&root, &[], "444455556666"));
 }
 
-/// A benchmark: `cargo test -p keystead-policy --test language -- --ignored --nocapture`
+/// A benchmark: `cargo test -p keystead-policy --test it language:: -- --ignored --nocapture`
 #[test]
 #[ignore = "a measurement"]
 fn benchmark_time_per_decision() {

@@ -1,5 +1,4 @@
 //! Tests of the policy language: valid and invalid policies, common pitfalls, and explanations.
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod common_mistakes;
 mod edge_cases;

@@ -3,7 +3,7 @@
 use keystead_policy::{Context, Document, Kind, Policies, Query, RulesVersion, decide};
 use proptest::prelude::*;
 
-use crate::alice;
+use super::alice;
 
 /// Generates JSON that often resembles a policy.
 fn policy_like_json() -> impl Strategy<Value = serde_json::Value> {

@@ -2,7 +2,7 @@
 
 use keystead_policy::{Document, Kind, NamedPrincipal, Reason};
 
-use crate::{parse_key_policy, policy_with_statement};
+use super::{parse_key_policy, policy_with_statement};
 
 #[test]
 fn parse_errors_report_the_json_path() {

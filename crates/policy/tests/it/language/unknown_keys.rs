@@ -2,7 +2,7 @@
 
 use keystead_policy::{Context, Policies, Query, RulesVersion, UnknownKeys, Verdict, decide};
 
-use crate::{KEY, alice, parse_key_policy, policy_with_statement};
+use super::{KEY, alice, parse_key_policy, policy_with_statement};
 
 /// Returns the effects with which a statement that has these elements applies.
 fn applying_effects(elements: &str) -> Vec<&'static str> {

@@ -1,5 +1,5 @@
 //! Test support: case generation, and adapters for the real and the reference evaluator.
-#![allow(dead_code, reason = "each test binary uses its part")]
+#![allow(dead_code, reason = "the tests, an example and a fuzz target each use a part")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 pub mod cases;
