@@ -111,7 +111,11 @@ impl ViewRound {
     }
 
     async fn read_index(&self, attempt: Instant) -> Result<u64, Unavailable> {
-        let Some((leader, member)) = self.core.leader() else { return Err(Unavailable::NoLeader) };
+        let Some((leader, member)) = self.core.leader() else {
+            // A node that has failed will never learn of a leader, so its requests must not wait.
+            let is_running = self.core.is_running();
+            return Err(if is_running { Unavailable::NoLeader } else { Unavailable::Stopped });
+        };
         if leader == self.core.node_id {
             let index = self.core.read_index(attempt).await;
             // A timeout means that the followers do not respond, so report that there is no leader.

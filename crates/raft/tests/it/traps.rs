@@ -156,6 +156,21 @@ async fn trap_04_a_failed_write_stops_the_node() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn trap_04_a_failure_ends_the_wait_for_a_leader() {
+    let store = Arc::new(SimStore::new());
+    let node = TestCluster::new().start(as_store(&store)).await.unwrap();
+    let failing = async {
+        // The paused clock advances only once the barrier is waiting for a leader.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        store.fail_nth_write(1);
+        node.initialise().await
+    };
+    let (view, initialised) = tokio::join!(node.barrier(test_deadline()), failing);
+    assert!(initialised.is_err());
+    assert_eq!(view.unwrap_err(), Unavailable::Stopped);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_05_node_restarts_from_a_purged_log() {
     let mut cluster = TestCluster::new();
