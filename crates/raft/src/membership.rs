@@ -221,7 +221,11 @@ impl Core {
             .filter(|old| self.membership_status(NodeId(*old)) == MembershipStatus::Learner)
             .collect();
         if !stale.is_empty() {
-            self.apply_change(ChangeMembers::RemoveNodes(stale)).await?;
+            self.apply_change(ChangeMembers::RemoveNodes(stale)).await.map_err(|_| {
+                MembershipChangeError::OutcomeUnknown(format!(
+                    "node {id} is a voter now, but the learner that it replaces may remain"
+                ))
+            })?;
         }
         Ok(self.membership_status(id))
     }
@@ -380,9 +384,7 @@ impl Core {
         };
         match timeout(CHANGE_TIMEOUT, changing).await {
             // A change of the voters takes two entries, and the first may be in the log.
-            Ok(Err(MembershipChangeError::NoLeader { .. })) if self.membership() != before => {
-                Err(unconfirmed())
-            }
+            Ok(Err(_)) if self.membership() != before => Err(unconfirmed()),
             Ok(result) => result,
             Err(_) => Err(unconfirmed()),
         }
@@ -440,6 +442,32 @@ fn to_membership_change_error(
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) | RaftError::Fatal(_) => {
             unconfirmed()
         }
-        RaftError::APIError(error) => MembershipChangeError::Refused(error.to_string()),
+        // Only the second entry of a change has a precondition, so the first one is committed.
+        RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => {
+            MembershipChangeError::OutcomeUnknown(
+                "the change has begun, but another change has overtaken it".into(),
+            )
+        }
+        RaftError::APIError(error @ ClientWriteError::ChangeMembershipError(_)) => {
+            MembershipChangeError::Refused(error.to_string())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::errors::PreconditionFailed;
+
+    use super::*;
+
+    #[test]
+    fn a_change_that_is_overtaken_between_its_entries_has_an_unknown_outcome() {
+        let overtaken =
+            ClientWriteError::PreconditionFailed(PreconditionFailed::LastMembershipLogIdMismatch {
+                expected: None,
+                actual: None,
+            });
+        let error = to_membership_change_error(RaftError::APIError(overtaken));
+        assert!(matches!(error, MembershipChangeError::OutcomeUnknown(_)), "{error:?}");
     }
 }
