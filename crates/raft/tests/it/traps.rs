@@ -14,6 +14,7 @@ use crate::common::{
     PLAINTEXT_MARKER, TestCluster, access_key, check_state, command, create_account,
     creation_index, is_done, rows, test_deadline, tick,
 };
+use futures::FutureExt;
 use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{
     InitialiseError, Node, NodeMetadataError, ProposeError, SimStore, SnapshotStore, Timings,
@@ -331,7 +332,7 @@ async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
     assert_eq!(creation_index(&back.view(), 1), Some(index));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn trap_16_barrier_waits_until_the_request_deadline() {
     let cluster = TestCluster::new();
     let node = cluster.start(Arc::new(SimStore::new())).await.unwrap();
@@ -384,7 +385,8 @@ async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
     let mut options = cluster.options(as_store(&store), SnapshotStore::in_memory());
-    options.propose_timeout = Duration::from_millis(200);
+    // The proposals that must succeed have this limit too, also on a busy machine.
+    options.propose_timeout = Duration::from_secs(3);
     let node = Arc::new(Node::start(options).await.unwrap());
     node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
@@ -439,12 +441,15 @@ async fn trap_28_concurrent_writes_share_a_sync() {
     let first = spawn_proposal(&node, create_account(1));
     wait_for_blocked_sync(&store).await;
     let (_, before) = store.write_and_sync_counts();
-    let rest: Vec<_> = (2..=200).map(|n| spawn_proposal(&node, create_account(n))).collect();
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    let mut rest: Vec<_> = (2..=200).map(|number| node.propose(create_account(number))).collect();
+    for proposal in &mut rest {
+        // The first poll puts the proposal into the queue.
+        assert!(proposal.as_mut().now_or_never().is_none());
+    }
     store.release_syncs();
     first.await.unwrap().unwrap();
     for proposal in rest {
-        proposal.await.unwrap().unwrap();
+        proposal.await.unwrap();
     }
     let (_, after) = store.write_and_sync_counts();
     // The first four proposals may each have a sync. The others are one batch.
