@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_types::{KeyId, lower_hex};
 
+use crate::record_id::RecordId;
 use crate::stored::{self, decode};
 use crate::view::View;
 use crate::{proto, rows};
@@ -12,7 +13,8 @@ use crate::{proto, rows};
 /// A record that only one state has, or that the states have with different contents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// The kind of record, such as "key" or "grant".
+    pub subject: RecordId,
+    /// The kind of record, for display, such as "key" or "grant".
     pub kind: &'static str,
     /// The name of the record, for display.
     pub name: String,
@@ -38,7 +40,8 @@ impl View {
             if first != second {
                 let name = display_name(row, record).unwrap_or_else(|| lower_hex(&row[1..]));
                 let (in_first, in_second) = (first.is_some(), second.is_some());
-                found.push(Difference { kind: stored::kind_name(row), name, in_first, in_second });
+                let (subject, kind) = (RecordId::Raw(name.clone()), stored::kind_name(row));
+                found.push(Difference { subject, kind, name, in_first, in_second });
             }
         }
         found.extend(outcome_differences(self, second));
@@ -60,9 +63,11 @@ fn outcome_differences(first: &View, second: &View) -> Vec<Difference> {
         let (first, second) = (first.get(index), second.get(index));
         let results: Vec<_> =
             first.into_iter().chain(second).map(|one| describe_outcome(one)).collect();
+        let name = format!("log entry {index}: {}", results.join(" / "));
         Difference {
+            subject: RecordId::Raw(name.clone()),
             kind: "result",
-            name: format!("log entry {index}: {}", results.join(" / ")),
+            name,
             in_first: first.is_some(),
             in_second: second.is_some(),
         }

@@ -30,6 +30,7 @@ mod model;
 mod operators;
 mod quotas;
 mod reason;
+mod record_id;
 mod records;
 mod redacted;
 mod request_results;
@@ -75,6 +76,7 @@ pub use model::{
 pub use operators::{ApprovingShares, Operators, is_in_shares};
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
+pub use record_id::RecordId;
 pub use records::UnreadableState;
 pub use rows::{ROW_TAGS, RowChange};
 pub use stored_keys::{Amount, StoredKeys};

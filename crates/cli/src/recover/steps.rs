@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use keystead_config::Config;
 use keystead_recovery::{Action, Plan, Problem, Shortfall, SourceKind, Survey};
+use keystead_state::RecordId;
 use keystead_state::salvage::Loss;
-use keystead_types::{KeyId, KeyState};
+use keystead_types::KeyState;
 
 use super::chart_steps::ChartAdvice;
 use crate::packaged_service::is_run_by_install;
@@ -205,9 +206,9 @@ impl Advice<'_> {
             revocations.extend(report::revocations(shortfall));
             let missing = shortfall.other_changes.iter().filter(|change| !change.in_first);
             // Keys have their own steps.
-            let missing = missing.filter(|change| change.name.parse::<KeyId>().is_err());
+            let missing = missing.filter(|change| !matches!(change.subject, RecordId::Key(_)));
             let aliases = self.salvaged_aliases(survey, plan, shortfall);
-            let missing = missing.filter(|change| !aliases.contains(&change.name));
+            let missing = missing.filter(|change| !aliases.contains(&change.subject));
             created.extend(missing.map(|change| format!("{} {}", change.kind, change.name)));
             let source = &survey.histories[shortfall.other].sources[0];
             let source = match source.kind {
@@ -255,29 +256,26 @@ impl Advice<'_> {
         self.salvages && matches!(plan.action, Action::Keep | Action::Begin)
     }
 
-    /// Returns the aliases that arrive with their keys, named as in `Shortfall::other_changes`.
+    /// Returns the aliases that arrive with their keys.
     fn salvaged_aliases(
         &self,
         survey: &Survey,
         plan: &Plan,
         shortfall: &Shortfall,
-    ) -> BTreeSet<String> {
+    ) -> BTreeSet<RecordId> {
         let own = survey.histories[plan.history].view();
         let other = survey.histories[shortfall.other].view();
-        let mut names = BTreeSet::new();
+        let mut salvaged = BTreeSet::new();
         for loss in &shortfall.keys {
             if self.adds_keys(plan) && loss.is_whole_key && loss.is_added_by_default() {
                 let account = loss.key.account;
-                let key = loss.key.id;
+                let target = loss.key.id;
                 let aliases = own.salvage_command(other, &loss.key).aliases;
-                names.extend(
-                    aliases
-                        .iter()
-                        .map(|name| format!("{name} of account {account}, for key {key}")),
-                );
+                let names = aliases.iter().filter_map(|name| name.parse().ok());
+                salvaged.extend(names.map(|name| RecordId::Alias { account, name, target }));
             }
         }
-        names
+        salvaged
     }
 
     fn salvaged_keys(&self, plan: &Plan) -> Vec<String> {

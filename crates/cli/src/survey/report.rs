@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use keystead_recovery::{History, Shortfall, SourceKind, Survey};
+use keystead_state::RecordId;
 use keystead_state::proto::IncarnationCause;
 use keystead_state::salvage::Loss;
 use keystead_types::{Incarnation, UnixMillis};
@@ -53,10 +54,10 @@ pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) ->
         lines.extend(shortfall.keys.iter().map(|loss| format!("  {}", missing_key(loss))));
         lines.extend(revocations(shortfall).iter().map(|text| format!("  {text}")));
         let mut listed =
-            BTreeSet::from_iter(shortfall.keys.iter().map(|one| one.key.id.to_string()));
-        listed.extend(shortfall.revocations.iter().map(|one| one.name.clone()));
+            BTreeSet::from_iter(shortfall.keys.iter().map(|loss| RecordId::Key(loss.key.id)));
+        listed.extend(shortfall.revocations.iter().map(|revocation| revocation.subject.clone()));
         let mut others =
-            shortfall.other_changes.iter().filter(|change| !listed.contains(&change.name));
+            shortfall.other_changes.iter().filter(|change| !listed.contains(&change.subject));
         for change in others.by_ref().take(MAX_OTHER_CHANGES) {
             let there = if change.in_first { "different" } else { "only" };
             lines.push(format!("  {} {}: {there} there", change.kind, change.name));

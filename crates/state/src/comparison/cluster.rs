@@ -6,8 +6,7 @@ use keystead_types::NodeId;
 use super::findings::{Comparison, Likeness};
 use crate::model::{Cluster, RegionIdentity, RegionPeer, StoredCa, WrappedRootKey};
 use crate::proto::OperatorsRecord;
-
-const AUTHORITY_NAME: &str = "the CA of the members";
+use crate::record_id::RecordId;
 
 impl Comparison<'_> {
     pub(super) fn cluster(&mut self) {
@@ -30,7 +29,7 @@ impl Comparison<'_> {
         let now = self.ours.certain_clock();
         for token in used_join_tokens.iter().filter(|token| token.expires_ms > now.0) {
             if self.ours.node_for_join_token(&token.id).is_none() {
-                self.revoked("join token", format!("of node {}", NodeId(token.node_id)), "used");
+                self.revoked("join token", RecordId::JoinToken(NodeId(token.node_id)), "used");
             }
         }
     }
@@ -38,18 +37,19 @@ impl Comparison<'_> {
     fn seals(&mut self, their_seals: &[WrappedRootKey]) {
         let our_seals = self.ours.wrapped_root_keys();
         for ours in our_seals {
+            let subject = RecordId::Seal(ours.seal_id.clone());
             match their_seals.iter().find(|theirs| theirs.seal_id == ours.seal_id) {
                 Some(theirs) if theirs.epoch().ok() > ours.epoch().ok() => {
-                    self.revoked("root key of seal", &ours.seal_id, "rotated");
-                    self.changed("seal", &ours.seal_id);
+                    self.revoked("root key of seal", subject.clone(), "rotated");
+                    self.changed("seal", subject);
                 }
-                None if self.may_be_removed(ours) => self.revoked("seal", &ours.seal_id, "missing"),
+                None if self.may_be_removed(ours) => self.revoked("seal", subject, "missing"),
                 _ => {}
             }
         }
         for theirs in their_seals {
             if our_seals.iter().all(|ours| ours.seal_id != theirs.seal_id) {
-                self.only_there("seal", &theirs.seal_id);
+                self.only_there("seal", RecordId::Seal(theirs.seal_id.clone()));
             }
         }
     }
@@ -78,7 +78,7 @@ impl Comparison<'_> {
     pub(super) fn authority(&mut self) {
         let Some(theirs) = self.theirs.ca() else { return };
         let Some(ours) = self.ours.ca() else {
-            return self.only_there("authority", AUTHORITY_NAME);
+            return self.only_there("authority", RecordId::Authority);
         };
         let StoredCa {
             certificate,
@@ -94,9 +94,9 @@ impl Comparison<'_> {
         {
             return;
         }
-        self.changed("authority", AUTHORITY_NAME);
+        self.changed("authority", RecordId::Authority);
         if theirs.ca_rotation_step > *ca_rotation_step {
-            self.revoked("authority", AUTHORITY_NAME, "rotated");
+            self.revoked("authority", RecordId::Authority, "rotated");
         }
     }
 
@@ -105,20 +105,22 @@ impl Comparison<'_> {
             &*self.theirs.operators.record;
         let ours = &self.ours.operators;
         for operator in excluded.iter().filter(|one| !ours.is_excluded(&one.name)) {
-            self.revoked("operator", &operator.name, "excluded");
+            self.revoked("operator", RecordId::Operator(operator.name.clone()), "excluded");
         }
         if dual_control_since_ms.is_some() && !ours.has_dual_control() {
-            self.revoked("rights of one operator", "over the root of trust", "under dual control");
+            self.revoked("rights of one operator", RecordId::DualControl, "under dual control");
         }
     }
 
     pub(super) fn region_identity(&mut self) {
         let Some(theirs) = self.theirs.region_identity() else { return };
         let RegionIdentity { public_keys, encrypted_private_keys: _, created: _ } = theirs;
-        let name = "the keys by which peers know this Region";
+        let subject = RecordId::RegionIdentity;
         match self.ours.region_identity() {
-            None => self.only_there("region identity", name),
-            Some(ours) if ours.public_keys != *public_keys => self.changed("region identity", name),
+            None => self.only_there("region identity", subject),
+            Some(ours) if ours.public_keys != *public_keys => {
+                self.changed("region identity", subject)
+            }
             Some(_) => {}
         }
     }
@@ -133,19 +135,20 @@ impl Comparison<'_> {
                 endpoints,
                 connected_at,
             } = &**ours;
+            let subject = RecordId::RegionPeer(region.clone());
             let Some(theirs) = self.theirs.region_peer(region) else {
-                self.only_here("region peer", region, *connected_at);
+                self.only_here("region peer", subject, *connected_at);
                 continue;
             };
             let same_access = *cluster == theirs.cluster
                 && *public_keys == theirs.public_keys
                 && *ca_certificate == theirs.ca_certificate;
             let same_details = *endpoints == theirs.endpoints;
-            self.in_both("region peer", region, Likeness { same_access, same_details });
+            self.in_both("region peer", subject, Likeness { same_access, same_details });
         }
         for theirs in self.theirs.region_peers() {
             if self.ours.region_peer(&theirs.region).is_none() {
-                self.only_there("region peer", &theirs.region);
+                self.only_there("region peer", RecordId::RegionPeer(theirs.region.clone()));
             }
         }
     }

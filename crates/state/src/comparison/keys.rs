@@ -7,6 +7,7 @@ use crate::key_stores::KeyStore;
 use crate::limits::DELETION_RECORD_RETENTION_MS;
 use crate::model::{Alias, Grant, Key, Material, MultiRegion};
 use crate::proto::Connection;
+use crate::record_id::RecordId;
 use crate::salvage::is_doomed;
 
 impl Comparison<'_> {
@@ -14,16 +15,20 @@ impl Comparison<'_> {
         for ours in self.ours.all_keys(None) {
             match self.theirs.key(&ours.id) {
                 Some(theirs) => self.key(ours, theirs),
-                None if self.is_deleted_there(ours.id) => self.revoked("key", ours.id, "deleted"),
-                // Only after this time can they have forgotten a deletion.
-                None => {
-                    self.only_here("key", ours.id, ours.created.plus(DELETION_RECORD_RETENTION_MS))
+                None if self.is_deleted_there(ours.id) => {
+                    self.revoked("key", RecordId::Key(ours.id), "deleted")
                 }
+                // Only after this time can they have forgotten a deletion.
+                None => self.only_here(
+                    "key",
+                    RecordId::Key(ours.id),
+                    ours.created.plus(DELETION_RECORD_RETENTION_MS),
+                ),
             }
         }
         for theirs in self.theirs.all_keys(None) {
             if self.ours.key(&theirs.id).is_none() {
-                self.only_there("key", theirs.id);
+                self.only_there("key", RecordId::Key(theirs.id));
             }
         }
     }
@@ -65,10 +70,10 @@ impl Comparison<'_> {
             self.material(material, ours, theirs);
         }
         if policy.id != theirs.policy.id {
-            self.revoked("key policy", id, "different");
+            self.revoked("key policy", RecordId::Key(*id), "different");
         }
         if *tags != theirs.tags {
-            self.revoked("key tags", id, "different");
+            self.revoked("key tags", RecordId::Key(*id), "different");
         }
         let related = multi_region.as_deref().zip(theirs.multi_region.as_deref());
         if let Some((ours, theirs)) = related {
@@ -86,20 +91,20 @@ impl Comparison<'_> {
             && theirs.materials.iter().all(is_here)
             && related.is_none_or(|(ours, theirs)| has_same_regions(ours, theirs));
         if !is_same {
-            self.changed("key", id);
+            self.changed("key", RecordId::Key(*id));
         }
     }
 
     fn key_state(&mut self, ours: &Key, theirs: &Key) {
         let serves_here = matches!(ours.state, KeyState::Enabled | KeyState::Updating);
         if is_doomed(theirs) && !is_doomed(ours) {
-            self.revoked("key", ours.id, "pending deletion");
+            self.revoked("key", RecordId::Key(ours.id), "pending deletion");
         } else if serves_here && theirs.state == KeyState::Disabled {
-            self.revoked("key", ours.id, "disabled");
+            self.revoked("key", RecordId::Key(ours.id), "disabled");
         } else if serves_here && theirs.state == KeyState::PendingImport {
             // The deletion stops the whole key, even if this state never had that material.
             if theirs.materials.iter().any(|material| !material.is_present()) {
-                self.revoked("key material", ours.id, "deleted");
+                self.revoked("key material", RecordId::Key(ours.id), "deleted");
             }
         }
     }
@@ -111,22 +116,22 @@ impl Comparison<'_> {
         let Some(theirs) = their_key.materials.iter().find(|theirs| theirs.id == ours.id) else {
             // Only material that waits for a rotation is deleted without a trace.
             if !ours.is_permanent() {
-                self.only_here("key material", their_key.id, ours.created);
+                self.only_here("key material", RecordId::Key(their_key.id), ours.created);
             }
             return;
         };
         if !theirs.is_present() {
-            self.revoked("key material", their_key.id, "deleted");
+            self.revoked("key material", RecordId::Key(their_key.id), "deleted");
         } else if (their_key.has_retired(theirs) && !our_key.has_retired(ours))
             || (their_key.is_too_old_to_encrypt(theirs) && !our_key.is_too_old_to_encrypt(ours))
         {
-            let name = match ours.vault_version {
-                Some(version) => format!("{}, version {version} from Vault", their_key.id),
-                None => their_key.id.to_string(),
+            let subject = match ours.vault_version {
+                Some(version) => RecordId::VaultVersion { key: their_key.id, version },
+                None => RecordId::Key(their_key.id),
             };
-            self.revoked("key material", name, "retired");
+            self.revoked("key material", subject, "retired");
         } else if theirs.expires.is_some_and(|there| ours.expires.is_none_or(|here| there < here)) {
-            self.revoked("key material", their_key.id, "expires earlier");
+            self.revoked("key material", RecordId::Key(their_key.id), "expires earlier");
         }
     }
 
@@ -136,7 +141,8 @@ impl Comparison<'_> {
             let region = &replica.region;
             if theirs.primary != *region && theirs.replicas.iter().all(|one| one.region != *region)
             {
-                self.revoked("replica", format!("{key} in {region}"), "missing");
+                let subject = RecordId::Replica { key, region: region.clone() };
+                self.revoked("replica", subject, "missing");
             }
         }
     }
@@ -148,15 +154,15 @@ impl Comparison<'_> {
                 Some(theirs) if theirs.target == *target => {}
                 Some(_) => {
                     let likeness = Likeness { same_access: false, same_details: true };
-                    self.in_both(alias_kind(ours), alias_name(ours), likeness);
+                    self.in_both(alias_kind(ours), alias_subject(ours), likeness);
                 }
                 None if self.is_deleted_there(*target) => {}
-                None => self.only_here(alias_kind(ours), alias_name(ours), *created),
+                None => self.only_here(alias_kind(ours), alias_subject(ours), *created),
             }
         }
         for theirs in self.theirs.aliases.values() {
             if self.ours.alias(theirs.account, &theirs.name).is_none() {
-                self.only_there(alias_kind(theirs), alias_name(theirs));
+                self.only_there(alias_kind(theirs), alias_subject(theirs));
             }
         }
     }
@@ -176,12 +182,12 @@ impl Comparison<'_> {
                 constraints: _,
             } = &**ours;
             if self.theirs.key(key).is_some() && self.theirs.grant(id).is_none() {
-                self.only_here("grant", grant_name(ours), *created);
+                self.only_here("grant", grant_subject(ours), *created);
             }
         }
         for theirs in self.theirs.grants.all() {
             if self.ours.grant(&theirs.id).is_none() {
-                self.only_there("grant", grant_name(theirs));
+                self.only_there("grant", grant_subject(theirs));
             }
         }
     }
@@ -199,22 +205,23 @@ impl Comparison<'_> {
                 error_code: _,
                 revision: _,
             } = &**ours;
+            let subject = RecordId::KeyStore(id.to_string());
             let Some(theirs) = self.theirs.key_stores().get(id) else {
-                self.only_here("key store", id, *created);
+                self.only_here("key store", subject, *created);
                 continue;
             };
             let is_off_here = is_switched_off(*connection);
             let is_off_there = is_switched_off(theirs.connection);
             if is_off_there && !is_off_here {
-                self.revoked("key store", id, "disconnected");
+                self.revoked("key store", subject.clone(), "disconnected");
             }
             let same_access = *backend == theirs.backend && *sealed_secret == theirs.sealed_secret;
             let same_details = *name == theirs.name && is_off_here == is_off_there;
-            self.in_both("key store", id, Likeness { same_access, same_details });
+            self.in_both("key store", subject, Likeness { same_access, same_details });
         }
         for theirs in self.theirs.key_stores().all() {
             if self.ours.key_stores().get(&theirs.id).is_none() {
-                self.only_there("key store", &theirs.id);
+                self.only_there("key store", RecordId::KeyStore(theirs.id.to_string()));
             }
         }
     }
@@ -275,10 +282,10 @@ fn alias_kind(alias: &Alias) -> &'static str {
     if alias.name.publishes_key() { "published key" } else { "alias" }
 }
 
-fn alias_name(alias: &Alias) -> String {
-    format!("{} of account {}, for key {}", alias.name, alias.account, alias.target)
+fn alias_subject(alias: &Alias) -> RecordId {
+    RecordId::Alias { account: alias.account, name: alias.name.clone(), target: alias.target }
 }
 
-fn grant_name(grant: &Grant) -> String {
-    format!("{} on key {}", grant.id, grant.key)
+fn grant_subject(grant: &Grant) -> RecordId {
+    RecordId::Grant { key: grant.key, id: grant.id }
 }

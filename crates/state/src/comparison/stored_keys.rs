@@ -1,9 +1,10 @@
 //! Compares stored keys, and the certificates of KMIP clients.
 
-use keystead_types::{UnixMillis, lower_hex};
+use keystead_types::UnixMillis;
 
 use super::findings::{Comparison, Likeness};
 use crate::proto::{KmipClientRecord, StoredKeyRecord};
+use crate::record_id::RecordId;
 
 const STORED_KEY: &str = "stored key";
 const CERTIFICATE: &str = "KMIP certificate";
@@ -32,11 +33,11 @@ impl Comparison<'_> {
             } = &**ours;
             let Some(key) = ours.key_id() else { continue };
             let Some(theirs) = self.theirs.stored_keys.get(key, id) else { continue };
-            let name = format_args!("{id} of key {key}");
+            let subject = || RecordId::StoredKey { key, id: id.clone() };
             match (ours.is_destroyed(), theirs.is_destroyed()) {
-                (false, true) => self.revoked(STORED_KEY, name, "destroyed"),
+                (false, true) => self.revoked(STORED_KEY, subject(), "destroyed"),
                 // They may have restored it, or never destroyed it.
-                (true, false) => self.changed(STORED_KEY, name),
+                (true, false) => self.changed(STORED_KEY, subject()),
                 (true, true) => {}
                 (false, false) => {
                     // The details say whether a client has revoked the key.
@@ -44,7 +45,7 @@ impl Comparison<'_> {
                     let same_access = *ciphertext == theirs.ciphertext
                         && (*details == theirs.details || *revision > theirs.revision);
                     let same_details = *names == theirs.names && *details == theirs.details;
-                    self.in_both(STORED_KEY, name, Likeness { same_access, same_details });
+                    self.in_both(STORED_KEY, subject(), Likeness { same_access, same_details });
                 }
             }
         }
@@ -62,18 +63,22 @@ impl Comparison<'_> {
                 subject: _,
                 expires_ms: _,
             } = &**ours;
-            let name = lower_hex(fingerprint);
+            let subject = RecordId::KmipClient(fingerprint.clone());
             match self.theirs.kmip_clients.get(id) {
-                None => self.only_here(CERTIFICATE, name, UnixMillis(*created_ms)),
+                None => self.only_here(CERTIFICATE, subject, UnixMillis(*created_ms)),
                 Some(theirs) => {
                     let same_access = *role_id == theirs.role_id && *key == theirs.key;
-                    self.in_both(CERTIFICATE, name, Likeness { same_access, same_details: true });
+                    self.in_both(
+                        CERTIFICATE,
+                        subject,
+                        Likeness { same_access, same_details: true },
+                    );
                 }
             }
         }
         for (id, theirs) in &self.theirs.kmip_clients {
             if !self.ours.kmip_clients.contains_key(id) {
-                self.only_there(CERTIFICATE, lower_hex(&theirs.fingerprint));
+                self.only_there(CERTIFICATE, RecordId::KmipClient(theirs.fingerprint.clone()));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use super::findings::Comparison;
 use crate::proto::TokenRecord;
+use crate::record_id::RecordId;
 
 impl Comparison<'_> {
     pub(super) fn tokens(&mut self) {
@@ -12,15 +13,16 @@ impl Comparison<'_> {
                 && theirs.tokens.get(&token.accessor).is_none()
         };
         if ours.tokens.all().any(|token| is_revoked_there(token)) {
-            self.sessions_revoked("tokens of the transit API");
+            self.sessions_revoked(RecordId::TransitTokens);
         }
     }
 
     pub(super) fn mounts(&mut self) {
         for (id, theirs) in &self.theirs.mounts {
+            let subject = RecordId::Mount(theirs.name.clone());
             match self.ours.mounts.get(id) {
-                None => self.only_there("mount", &theirs.name),
-                Some(ours) if ours != theirs => self.changed("mount", &theirs.name),
+                None => self.only_there("mount", subject),
+                Some(ours) if ours != theirs => self.changed("mount", subject),
                 Some(_) => {}
             }
         }

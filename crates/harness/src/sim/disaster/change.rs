@@ -3,7 +3,7 @@
 use std::fmt;
 
 use keystead_recovery::Shortfall;
-use keystead_state::View;
+use keystead_state::{RecordId, View};
 use keystead_types::{AccountId, KeyId, KeyState};
 
 use crate::sim::commands::access_key_of;
@@ -42,11 +42,15 @@ impl Change {
     }
 
     pub(super) fn is_listed_in(self, shortfall: &Shortfall) -> bool {
-        let is_revoked = |name: String| shortfall.revocations.iter().any(|one| one.name == name);
+        let is_revoked = |subject: RecordId| {
+            shortfall.revocations.iter().any(|revocation| revocation.subject == subject)
+        };
         match self {
             Self::KeyCreated(key) => shortfall.keys.iter().any(|loss| loss.key.id == key),
-            Self::KeyDisabled(key) => is_revoked(key.to_string()),
-            Self::AccessKeyDeleted(account) => is_revoked(access_key_of(account)),
+            Self::KeyDisabled(key) => is_revoked(RecordId::Key(key)),
+            Self::AccessKeyDeleted(account) => {
+                access_key_of(account).parse().map(RecordId::AccessKey).is_ok_and(is_revoked)
+            }
         }
     }
 }

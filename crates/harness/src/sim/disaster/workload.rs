@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use fastrand::Rng;
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, Revocation, View, proto};
+use keystead_state::{CLUSTER_VERSION, RecordId, Revocation, View, proto};
 use keystead_types::{AccountId, KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin};
 use tokio::time::sleep;
 
@@ -96,12 +96,13 @@ fn possible_revocations(view: &View) -> Vec<Change> {
     found
 }
 
-/// Returns the change that repeats a line of the command's list. The workload has no sessions.
+/// Returns the change that repeats a line of the command's list. The workload has no sessions,
+/// and changes no policy, tag or material of a key.
 pub(super) fn parse_revocation(revocation: &Revocation) -> Option<Change> {
-    match revocation.kind {
-        "key" => revocation.name.parse().ok().map(Change::KeyDisabled),
-        "access key" => {
-            let account = revocation.name.trim_start_matches(char::is_alphabetic);
+    match &revocation.subject {
+        RecordId::Key(key) => Some(Change::KeyDisabled(*key)),
+        RecordId::AccessKey(id) => {
+            let account = id.as_str().trim_start_matches(char::is_alphabetic);
             account.parse().ok().map(Change::AccessKeyDeleted)
         }
         _ => None,
