@@ -22,6 +22,8 @@ mod requests;
 mod rights;
 mod roles;
 mod sessions;
+#[cfg(test)]
+mod tests;
 mod world;
 
 pub use actor::Actor;
