@@ -75,3 +75,28 @@ fn indented(value: &Value, depth: usize) -> String {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_allowance_keeps_the_other_statements_and_takes_values_literally() {
+        let denial = json!({ "Effect": "Deny", "Action": ["kms:Sign"] });
+        let required = [("kms:EncryptionContext:env".to_owned(), "\"${aws:userid}".to_owned())];
+        let allowance = json!({
+            "Effect": "Allow",
+            "Principal": { "AWS": "111122223333" },
+            "Action": "kms:Decrypt",
+            "Resource": "*",
+            "Condition": { "StringEquals": { "kms:EncryptionContext:env": "\"${$}{aws:userid}" } },
+        });
+        // In the second policy, the last bracket ends a list of actions.
+        for policy in [json!({ "Statement": [denial] }), json!({ "Statement": denial })] {
+            let text =
+                with_allowance(&policy.to_string(), "111122223333", "kms:Decrypt", &required);
+            let edited: Value = serde_json::from_str(&text.unwrap()).unwrap();
+            assert_eq!(edited, json!({ "Statement": [denial, allowance] }));
+        }
+    }
+}

@@ -270,3 +270,30 @@ pub fn public_key_pem(base64: &str) -> String {
     let lines = Vec::from_iter(base64.as_bytes().chunks(LINE_LEN).map(String::from_utf8_lossy));
     format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----", lines.join("\n"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shell_takes_each_word_of_a_command_literally() {
+        let words = ["keystead", "alias/a-b", "", "two words", "$HOME", "a;b", "*", "Ann's"];
+        assert_eq!(
+            command(&words),
+            r"keystead alias/a-b '' 'two words' '$HOME' 'a;b' '*' 'Ann'\''s'"
+        );
+    }
+
+    #[test]
+    fn a_principal_of_another_account_does_not_look_like_a_local_one() {
+        let key = "arn:aws:kms:eu-central-1:111122223333:key/1";
+        for (principal, shown) in [
+            ("arn:aws:iam::111122223333:user/team/ann", "ann"),
+            ("arn:aws:iam::444455556666:user/ann", "ann of account 444455556666"),
+            ("arn:aws:iam::444455556666:root", "account 444455556666"),
+            ("*", "Every other account"),
+        ] {
+            assert_eq!(principal.short_beside(key), shown);
+        }
+    }
+}

@@ -179,3 +179,25 @@ impl Allowed for KeyDetails {
         self.allowed.iter().any(|allowed| allowed == action)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Unless it is escaped, this ends an attribute and begins an element.
+    const MARKUP: &str = "quote\"><marquee>";
+
+    #[test]
+    fn the_text_of_users_never_becomes_markup() {
+        let form = Form::parse(format!("id={MARKUP}&policy={MARKUP}").as_bytes());
+        let problem = Problem::invalid(MARKUP);
+        let content = ProblemPage { problem: &problem, form: &form }.render().unwrap();
+        let notice = Some(Notice { tone: Tone::Good, text: MARKUP.into(), command: MARKUP.into() });
+        let caller = Caller::default();
+        let frame = Frame { title: MARKUP, section: "keys", caller: &caller, notice, content };
+        let html = frame.render().unwrap();
+        assert_eq!(html.matches("marquee").count(), 6, "each text is shown: {html}");
+        assert!(!html.contains("<marquee") && !html.contains("quote\""), "{html}");
+        assert!(html.contains("<h1>That did not work</h1>"), "{html}");
+    }
+}
