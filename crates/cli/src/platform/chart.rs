@@ -47,6 +47,12 @@ impl Chart {
         })
     }
 
+    /// Returns the pod `kms-0` of the release `kms`, in the namespace `keys`.
+    #[cfg(test)]
+    pub fn example(container: Container) -> Self {
+        Self { container, pod: "kms-0".into(), release: "kms".into(), namespace: "keys".into() }
+    }
+
     /// Returns the steps that run `keystead recover` in a Job, with further values of `recovery`.
     pub fn recover(&self, values: &[String]) -> Vec<Step> {
         let purpose = "Let a Job recover the cluster. That stops the first pod; leave the others \

@@ -3,6 +3,8 @@
 mod chart_steps;
 mod json;
 mod steps;
+#[cfg(test)]
+mod tests;
 
 use std::fs;
 use std::io::{IsTerminal, stdin};
