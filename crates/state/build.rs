@@ -1,5 +1,10 @@
 //! Generates the records and commands from `proto/keystead/state/v1`.
 
+use std::path::Path;
+use std::{env, fs};
+
+use protox::prost::Message;
+
 /// Messages that contain key material or the secret of related keys; `redacted` implements `Debug`.
 const SECRET_MESSAGES: [&str; 4] =
     ["MaterialRecord", "SharedKeyRecord", "MultiRegionRecord", "CreateKey"];
@@ -10,6 +15,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .map(|name| format!("keystead/state/v1/{name}.proto"));
     println!("cargo:rerun-if-changed={include}/keystead/state");
     let descriptors = protox::compile(files, [include])?;
+    // The tests derive their malformed commands and records from the descriptors.
+    fs::write(
+        Path::new(&env::var("OUT_DIR")?).join("descriptors.bin"),
+        descriptors.encode_to_vec(),
+    )?;
     let secret = SECRET_MESSAGES.map(|name| format!(".keystead.state.v1.{name}"));
     prost_build::Config::new()
         .btree_map(["."])

@@ -1,4 +1,9 @@
 //! Malformed commands and rows never cause a panic, and are never partly applied.
+//!
+//! The strategies here go deep into some commands. `every_kind` covers all commands and rows.
+
+mod every_kind;
+mod schema;
 
 use std::collections::BTreeMap;
 
@@ -7,12 +12,19 @@ use crate::common::*;
 use keystead_state::proto;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::{Command, View, apply};
+use keystead_state::{Command, ROW_TAGS, UnreadableState, View, ViewLoader, apply};
 use proptest::prelude::*;
 use prost::Message;
 
 /// The tag of the cluster row. It holds the clock, so even a rejected command may write it.
 const CLUSTER_ROW_TAG: u8 = 0x10;
+
+/// Returns the tag of every kind of row that the loader knows.
+fn row_tags() -> Vec<u8> {
+    let mut parser = ViewLoader::new(1).parser();
+    let unknown = Some(UnreadableState::CorruptRecord("unknown"));
+    ROW_TAGS.filter(|&tag| parser.parse(vec![tag], Vec::new()).err() != unknown).collect()
+}
 
 fn state_after(steps: &[Step]) -> TestNode {
     let mut replica = TestNode::initialised();
@@ -398,7 +410,7 @@ proptest! {
     #[test]
     fn random_rows_never_panic(
         rows in proptest::collection::vec((any_bytes(), any_bytes()), 0..5),
-        tag in 0x10..0x26_u8,
+        tag in proptest::sample::select(row_tags()),
         value in any_bytes(),
     ) {
         let rows = rows.into_iter().chain([(vec![tag], value)]);
