@@ -1,5 +1,8 @@
 //! Runs one simulated Region per seed, and checks that its guarantees hold under faults.
 
+#[cfg(test)]
+mod seeds;
+
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
