@@ -20,6 +20,8 @@ def test_commands_say_how_to_get_a_key_that_was_not_shown(tmp_path):
             "account-root 666666666666": ("account", "create", "666666666666"),
             "service new-key sqs.amazonaws.com": ("service", "add", "sqs.amazonaws.com"),
             "service delete-key": ("service", "new-key", SERVICE),
+            # This command shows no key, so it has no advice.
+            "": ("cluster", "rotate-authority"),
         }
 
         def all_were_unknown():

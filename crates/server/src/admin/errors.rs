@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use keystead_lifecycle::cluster::IdentityFileError;
 use keystead_lifecycle::seals::SealChangeError;
 use keystead_region::error::RegionError;
 use tonic::Status;
@@ -40,5 +41,12 @@ pub(super) fn seal_change_failed(error: SealChangeError) -> Status {
         SealChangeError::Region(error) => change_failed(error),
         SealChangeError::OutcomeUnknown(_) => Status::unknown(error.to_string()),
         error => failed_precondition(error),
+    }
+}
+
+pub(super) fn ca_rotation_failed(error: IdentityFileError) -> Status {
+    match error {
+        IdentityFileError::StoreCa(cause) if cause.may_take_effect() => change_failed(*cause),
+        error => internal(error),
     }
 }

@@ -11,7 +11,7 @@ use keystead_types::{NodeId, UnixMillis};
 use tonic::Status;
 
 use super::approval::Guard;
-use super::errors::{failed_precondition, internal};
+use super::errors::{ca_rotation_failed, failed_precondition, internal};
 use super::guarded::Guarded;
 
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY_MS;
@@ -87,7 +87,7 @@ pub(super) async fn rotate_ca(
     begin: bool,
 ) -> Result<proto::RotateAuthorityResponse, Status> {
     if begin {
-        cluster::start_ca_rotation(region).await.map_err(internal)?;
+        cluster::start_ca_rotation(region).await.map_err(ca_rotation_failed)?;
     }
     let progress = cluster::ca_rotation_progress(region).await.map_err(internal)?;
     let peers = view.region_peers().map(|peer| peer.region.to_string()).collect();
