@@ -14,9 +14,9 @@ import tempfile
 import time
 from pathlib import Path
 
-import archive_sites
-import object_store
-from node import binary, clean_environment
+from support import archive_sites
+from support import object_store
+from support.node import binary, clean_environment
 
 CONNECTIONS = 32
 ENCRYPT = "Encrypt", {"Plaintext": "A" * 44}

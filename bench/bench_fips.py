@@ -7,8 +7,8 @@ import subprocess
 import tempfile
 import time
 
-from builds import FIPS, ORDINARY
-from node import Server
+from long.fips.builds import FIPS, ORDINARY
+from support.node import Server
 
 ROUNDS = 5
 LOAD = ["bench", "encrypt", "--connections=32", "--seconds=8", "--output=json"]

@@ -18,10 +18,10 @@ import tempfile
 import threading
 import time
 
-from key_stores import HASTY, Backends, Store, external
-from node import serving
-from proxy_faults import check_failure, failing_calls
-from xks_proxy import as_json, slow
+from support.key_stores import HASTY, Backends, Store, external
+from support.node import serving
+from support.proxy_faults import check_failure, failing_calls
+from support.xks_proxy import as_json, slow
 
 # The rates have no common divisor, so that the requests meet at every offset.
 RATE, FAILING_RATE, LIMIT = 200, 53, 1.2

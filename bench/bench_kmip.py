@@ -15,8 +15,8 @@ import sys
 import tempfile
 import time
 
-from kmip_site import enrol, pykmip_server, site
-from ttlv import Connection, aes_key, attribute, identifier, item, message, name
+from protocols.kmip.kmip_site import enrol, pykmip_server, site
+from protocols.kmip.ttlv import Connection, aes_key, attribute, identifier, item, message, name
 
 MIN_SPEEDUP, MAX_GROWTH = 20, 2
 CONNECTIONS, ROUNDS, SECONDS = 16, 3, 3

@@ -13,7 +13,7 @@ import tempfile
 import time
 import urllib.request
 
-from containers import (
+from support.containers import (
     FORMS,
     Machine,
     bash,
@@ -23,7 +23,7 @@ from containers import (
     run,
     stop_image,
 )
-from node import clean_environment, signed
+from support.node import clean_environment, signed
 from packager.release import Release
 
 ROUNDS = 5

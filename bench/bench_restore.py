@@ -10,9 +10,9 @@ import tempfile
 import time
 from pathlib import Path
 
-import archive_sites
+from support import archive_sites
 import slow_bucket
-from node import binary, clean_environment
+from support.node import binary, clean_environment
 
 DAYS = 7
 DELAY_SECONDS = 0.03

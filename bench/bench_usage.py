@@ -15,11 +15,11 @@ import time
 from datetime import UTC, datetime, timedelta
 from unittest import mock
 
-from audit_answers import console, key_usage, shifted
-from audit_trail import keystead, output, started
-from node import Server
-from people import new_user
-from policies import allow
+from support.audit_answers import console, key_usage, shifted
+from support.audit_trail import keystead, output, started
+from support.node import Server
+from support.people import new_user
+from support.policies import allow
 
 FEW, DAYS, ROUNDS, MAX_RATIO = 10_000, 30, 100, 2
 ALIAS, RARE = "alias/busy", "once-on-the-first-day"

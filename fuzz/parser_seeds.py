@@ -9,9 +9,9 @@ import json
 import time
 from collections.abc import Iterator
 
-import ber
+from support import ber
 import cbor2
-import nitro
+from support import nitro
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 

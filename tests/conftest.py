@@ -9,11 +9,11 @@ import botocore.auth
 import botocore.compat
 import grpc
 import pytest
-from cluster import running
-from in_turn import InTurn
-from key_stores import Backends
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node, features, serving
-from regions import Connected
+from support.cluster import running
+from support.in_turn import InTurn
+from support.key_stores import Backends
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node, features, serving
+from support.regions import Connected
 
 pytest_plugins = ["declaring", "needs", "share", "temporary"]
 

@@ -72,7 +72,7 @@ jobs:
             /usr/local/cargo/registry
           key: debian-${{ hashFiles('rust-toolchain.toml', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
       - name: Install the packages that all tests need
-        run: . scripts/lib.sh && need "$PROGRAMS_OF_BUILD" "$PROGRAMS_OF_TESTS" "${PROGRAMS_OF[@]}"
+        run: . scripts/lib/common.sh && need "$PROGRAMS_OF_BUILD" "$PROGRAMS_OF_TESTS" "${PROGRAMS_OF[@]}"
       - if: inputs.with-packages
         uses: actions/download-artifact@v4
         with: {name: dist, path: dist}

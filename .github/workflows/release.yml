@@ -13,7 +13,7 @@ jobs:
     uses: ./.github/workflows/in-debian.yml
     with:
       commands: |
-        scripts/parts/deny --fetch
+        scripts/checks/deny --fetch
         .ci/run --deadline=none
 
   build:

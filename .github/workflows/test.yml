@@ -17,5 +17,5 @@ jobs:
     uses: ./.github/workflows/in-debian.yml
     with:
       commands: |
-        scripts/parts/deny --fetch
+        scripts/checks/deny --fetch
         .ci/run --deadline=none

@@ -20,7 +20,7 @@ jobs:
       commands: |
         scripts/build-release
         status=0
-        scripts/parts/deny --fetch || status=$?
+        scripts/checks/deny --fetch || status=$?
         scripts/long conformance -m 'not slow' || status=$?
         scripts/long cluster -m 'not slow' || status=$?
         scripts/long slow || status=$?

@@ -23,6 +23,6 @@ def violations(counts: Mapping[str, float], budget: Mapping[str, int]) -> list[s
         elif counts[what] > most:
             messages.append(
                 f"{counts[what]:,.1f} {what} exceed the budget of {most:,} "
-                f"in scripts/meter/{FILE.name}; --keep FOLDER saves the profile"
+                f"in bench/meter/{FILE.name}; --keep FOLDER saves the profile"
             )
     return messages

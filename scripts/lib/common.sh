@@ -4,7 +4,7 @@
 # A failure inside $(...) ends the script too.
 shopt -s inherit_errexit
 
-ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
+ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 # Everything built or downloaded is kept outside the checkout, so that clones share it.
 CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
@@ -31,9 +31,9 @@ fail() {
 # skipped REASON...: says that a check did not run. The closing table of scripts/test counts it.
 skipped() { printf 'skipped: %s\n' "$*" >&2; }
 
-. "$ROOT/scripts/system.sh"
-. "$ROOT/scripts/toolchain.sh"
-. "$ROOT/scripts/sample.sh"
+. "$ROOT/scripts/lib/system.sh"
+. "$ROOT/scripts/lib/toolchain.sh"
+. "$ROOT/scripts/lib/sample.sh"
 choose_toolchain
 
 # cargo ARGUMENT...: Cargo, which links the RocksDB that is compiled once for this machine. Not with
@@ -107,7 +107,7 @@ build_for_use() {
 # harness: the path of the program with the checks.
 harness() { printf '%s\n' "${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/debug/keystead-harness}"; }
 
-# broken_copy DEFECT: a copy of the sources with a defect of tests/defects; prints its folder. Nothing in
+# broken_copy DEFECT: a copy of the sources with a defect of tests/long/defects; prints its folder. Nothing in
 # the sources themselves can break a promise.
 broken_copy() {
   local copy="$CACHE/broken/$1"
@@ -115,7 +115,7 @@ broken_copy() {
   mkdir -p "$copy"
   (cd "$ROOT" && git ls-files -z --cached --others --exclude-standard |
     tar --create --null --files-from=- --ignore-failed-read 2>/dev/null) | tar --extract -C "$copy"
-  GIT_CEILING_DIRECTORIES="$CACHE/broken" git -C "$copy" apply "$ROOT/tests/defects/$1.patch"
+  GIT_CEILING_DIRECTORIES="$CACHE/broken" git -C "$copy" apply "$ROOT/tests/long/defects/$1.patch"
   printf '%s\n' "$copy"
 }
 
@@ -212,14 +212,14 @@ use_helm() {
   PATH="$folder:$PATH"
 }
 
-# The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
+# The tests of conformance and cluster that no other part runs: see tests/support/plugins/needs.py.
 BASIC_TESTS=(-m 'not (root or release or sdk or ansible or slow)')
 
 # run_suite [--as-root] FOLDER ARGUMENT...: runs pytest in tests/conformance or tests/cluster.
 run_suite() {
   local prefix=() venv
   [ "$1" != --as-root ] || { prefix=(test_as_root) && shift; }
-  venv="$(python_venv "$ROOT/tests/conformance/requirements.txt")"
+  venv="$(python_venv "$ROOT/tests/requirements.txt")"
   build_tested
   (
     cd "$ROOT/tests/$1"
@@ -232,10 +232,10 @@ run_suite() {
 # build_sdk_clients: installs and builds the clients of the tests marked `sdk`, and exports where they are.
 build_sdk_clients() {
   need "${PROGRAMS_OF[sdks]}"
-  KEYSTEAD_JS="$(node_modules "$ROOT/tests/conformance/js")"
+  KEYSTEAD_JS="$(node_modules "$ROOT/tests/clients/sdks/js")"
   # Its own target folder: what it is built with is none of the product's business.
   local rust="$CARGO_TARGET_DIR/conformance-rust"
-  CARGO_TARGET_DIR="$rust" cargo build --locked --manifest-path "$ROOT/tests/conformance/rust/Cargo.toml"
+  CARGO_TARGET_DIR="$rust" cargo build --locked --manifest-path "$ROOT/tests/clients/sdks/rust/Cargo.toml"
   export KEYSTEAD_JS KEYSTEAD_RUST_STORY="$rust/debug/conformance-rust-sdk" \
     KEYSTEAD_OBJECT_STORE="$rust/debug/object-store"
 }

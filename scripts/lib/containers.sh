@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Helpers of the scripts that run containers. Sourced after lib.sh.
+# Helpers of the scripts that run containers. Sourced after common.sh.
 
 # The Debian packages of the images that are tested.
 IMAGE_DEBS="$CACHE/image-debs"
@@ -30,16 +30,16 @@ clean_root() {
   printf '%s\n' "$file"
 }
 
-# with_engine PACKAGES ARGUMENT...: runs Python in tests/packages, beside a Docker engine that has no
+# with_engine PACKAGES ARGUMENT...: runs Python in tests/deploy/packages, beside a Docker engine that has no
 # network but its own. The status is 3 if the engine cannot run containers here.
 with_engine() {
   local packages="$1" venv clean
   shift
   need "$ENGINE"
-  venv="$(python_venv "$ROOT/tests/packages/requirements.txt")"
+  venv="$(python_venv "$ROOT/tests/deploy/packages/requirements.txt")"
   clean="$(clean_root)"
   (
-    cd "$ROOT/tests/packages" || exit
+    cd "$ROOT/tests/deploy/packages" || exit
     in_own_network env HOME="$HOME" PATH="$venv/bin:$PATH:/usr/sbin" KEYSTEAD_CACHE="$CACHE" \
       KEYSTEAD_PACKAGES="$packages" KEYSTEAD_IMAGE_DEBS="$IMAGE_DEBS" PYTHONDONTWRITEBYTECODE=1 \
       PYTHONPATH=../conformance:../cluster:../manual:../../scripts ./engine "$clean" python "$@"

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Helpers of the scripts that measure. Sourced after lib.sh.
+# Helpers of the scripts that measure. Sourced after common.sh.
 
 # What is measured has the release profile, and never the feature test-clock.
 OPTIMISED=(--release --manifest-path "$ROOT/Cargo.toml" --workspace --exclude keystead-shared-features --bins)
@@ -20,6 +20,6 @@ show() { say "$1: $2"; }
 # very program.
 record() {
   show "$1" "$2"
-  "$ROOT/scripts/record-figure" --program "$(binary)" \
+  "$ROOT/bench/record-figure" --program "$(binary)" \
     ${KEYSTEAD_RELEASED_BIN:+--released "$KEYSTEAD_RELEASED_BIN"} -- "$1" "$2"
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Which sample of the tests runs. The commit decides, unless KEYSTEAD_SEED is set. Sourced by lib.sh.
+# Which sample of the tests runs. The commit decides, unless KEYSTEAD_SEED is set. Sourced by common.sh.
 
 # commit: the hash of this checkout's commit. `git archive` writes it into crates/keystead/commit.
 commit() {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the scripts need of the system: packages, root and networks. Sourced by lib.sh.
+# What the scripts need of the system: packages, root and networks. Sourced by common.sh.
 
 # Lists of PROGRAM:PACKAGE, with the names of Debian and Ubuntu.
 # shellcheck disable=SC2034

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Finds the Rust that rust-toolchain.toml pins, also without a network. Sourced by lib.sh.
+# Finds the Rust that rust-toolchain.toml pins, also without a network. Sourced by common.sh.
 
 PINNED_RUST="$(sed -n 's/^channel = "\(.*\)"$/\1/p' "$ROOT/rust-toolchain.toml")"
 

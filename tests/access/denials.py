@@ -9,12 +9,12 @@ import secrets
 import uuid
 from dataclasses import dataclass
 
-from expect import alias_arn, key_arn, unique_alias
-from node import OTHER_ACCOUNT
-from people import new_user
-from policies import allow, deny, policy, statement, text_of
-from shapes import OPERATIONS
-from walk_world import KEY_ID, TAG, Account, encoded, root_of
+from support.expect import alias_arn, key_arn, unique_alias
+from support.node import OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import allow, deny, policy, statement, text_of
+from support.shapes import OPERATIONS
+from support.walk_world import KEY_ID, TAG, Account, encoded, root_of
 
 # Members with values that are wrong for any key, which only those may learn who may use it.
 WRONG = {

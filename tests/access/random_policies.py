@@ -8,8 +8,8 @@ import pathlib
 import subprocess
 
 import pytest
-from node import ACCOUNT, OTHER_ACCOUNT, binary
-from policies import ROOT, policy
+from support.node import ACCOUNT, OTHER_ACCOUNT, binary
+from support.policies import ROOT, policy
 
 LATE, EARLY = "2999-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
 TEXT_OPERATORS = [

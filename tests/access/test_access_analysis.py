@@ -4,15 +4,15 @@ import contextlib
 import json
 
 import pytest
-from access_worlds.batches import Batches
-from audit_trail import development_node
+from access.access_worlds.batches import Batches
+from support.audit_trail import development_node
 from botocore.exceptions import ClientError
-from commands import Shell
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import new_user, put_policy
-from policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
-from reviewing import review, reviewed
-from sessions import assume, keys_of, new_role, trust
+from support.commands import Shell
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import new_user, put_policy
+from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
+from support.reviewing import review, reviewed
+from support.sessions import assume, keys_of, new_role, trust
 
 TAGGING = ["sts:AssumeRole", "sts:TagSession"]
 OWN_USER = "arn:aws:iam::*:user/${aws:username}"

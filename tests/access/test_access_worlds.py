@@ -7,12 +7,12 @@ import os
 import shutil
 import subprocess
 
-from access_worlds.batches import Batches
-from access_worlds.generator import World
-from access_worlds.judge import Judge
-from access_worlds.stage import Stage
-from audit_trail import development_node
-from node import CREDENTIALS, NEW_ACCOUNT, binary, clean_environment
+from access.access_worlds.batches import Batches
+from access.access_worlds.generator import World
+from access.access_worlds.judge import Judge
+from access.access_worlds.stage import Stage
+from support.audit_trail import development_node
+from support.node import CREDENTIALS, NEW_ACCOUNT, binary, clean_environment
 
 WORLDS = int(os.environ.get("KEYSTEAD_WORLDS", "40"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))

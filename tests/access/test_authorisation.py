@@ -2,7 +2,7 @@
 tell a key that exists from one that does not, nor in which state it is."""
 
 import pytest
-from expect import (
+from support.expect import (
     alias_arn,
     denied_ciphertext,
     denied_elsewhere,
@@ -10,11 +10,11 @@ from expect import (
     no_such_alias,
     no_such_key,
 )
-from node import ACCOUNT, OTHER_ACCOUNT
-from test_states import cases
-from walk_rows import ROWS
-from walk_wires import generated, wire
-from walk_world import Account, key_of
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from api.test_states import cases
+from support.walk_rows import ROWS
+from support.walk_wires import generated, wire
+from support.walk_world import Account, key_of
 
 pytestmark = pytest.mark.matrix
 

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 
 import pytest
 from conftest import ACCOUNTS
-from node import ACCOUNT, Node
-from people import iam_of, new_user, unique_name
-from policies import FOREIGN_ROOT, ROOT, allow, text_of
-from random_policies import Generator, Naive, context_of
-from sessions import Session, assume, delete_role, new_role, session_of, trust
-from walk_wires import Json
-from walk_world import SECRET, Account, encoded
+from support.node import ACCOUNT, Node
+from support.people import iam_of, new_user, unique_name
+from support.policies import FOREIGN_ROOT, ROOT, allow, text_of
+from access.random_policies import Generator, Naive, context_of
+from support.sessions import Session, assume, delete_role, new_role, session_of, trust
+from support.walk_wires import Json
+from support.walk_world import SECRET, Account, encoded
 
 pytestmark = pytest.mark.dev("every node decides by the same state")
 

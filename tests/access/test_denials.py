@@ -15,15 +15,15 @@ from statistics import fmean, variance
 
 import pytest
 from conftest import ACCOUNTS, REGIONS
-from denials import Asked, Subject
-from expect import refused, unique_alias
-from keep_alive import Connection
-from node import Node
-from people import new_user, unique_name
-from policies import allow, policy, text_of
-from shapes import OPERATIONS
-from test_authorisation import TOUCHES, each_touch
-from walk_world import Account
+from access.denials import Asked, Subject
+from support.expect import refused, unique_alias
+from support.keep_alive import Connection
+from support.node import Node
+from support.people import new_user, unique_name
+from support.policies import allow, policy, text_of
+from support.shapes import OPERATIONS
+from access.test_authorisation import TOUCHES, each_touch
+from support.walk_world import Account
 
 pytestmark = pytest.mark.dev("its times need a node of their own")
 

@@ -1,10 +1,10 @@
 """Denials with conditions about the key, about a grant that is to end, and about another Region."""
 
 import pytest
-from expect import refused
-from node import OTHER_REGION
-from people import new_user
-from policies import allow, deny
+from support.expect import refused
+from support.node import OTHER_REGION
+from support.people import new_user
+from support.policies import allow, deny
 
 TAG = {"TagKey": "stage", "TagValue": "production"}
 CONTEXT = {"tenant": "7"}

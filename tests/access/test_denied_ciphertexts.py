@@ -2,8 +2,8 @@
 
 import uuid
 
-from expect import ABSENT_ID, OR_ELSEWHERE, denied, key_arn, refused
-from people import new_user
+from support.expect import ABSENT_ID, OR_ELSEWHERE, denied, key_arn, refused
+from support.people import new_user
 
 
 def test_own_foreign_and_absent_keys_have_one_text(node, kms, other_account):

@@ -5,10 +5,10 @@ import subprocess
 
 import botocore.exceptions
 import pytest
-from expect import key_arn
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, REGION, Node, binary, clean_environment
-from people import unique_name
-from policies import policy, text_of
+from support.expect import key_arn
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, REGION, Node, binary, clean_environment
+from support.people import unique_name
+from support.policies import policy, text_of
 
 ROOT, OTHER_ROOT = (f"arn:aws:iam::{account}:root" for account in (ACCOUNT, OTHER_ACCOUNT))
 KEPT = {"Sid": "Owner", "Effect": "Allow", "Principal": {"AWS": ROOT}, "Action": "kms:*"}

@@ -6,12 +6,12 @@ import json
 from datetime import datetime
 
 import pytest
-from audit_trail import add_account, keystead, output
+from support.audit_trail import add_account, keystead, output
 from botocore.exceptions import ClientError
-from node import ACCOUNT, OTHER_ACCOUNT, serving
-from people import iam_of, new_user, unique_name
-from policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
-from services import S3, put_object, register
+from support.node import ACCOUNT, OTHER_ACCOUNT, serving
+from support.people import iam_of, new_user, unique_name
+from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
+from support.services import S3, put_object, register
 
 SECURITY_AUDIT = "arn:aws:iam::aws:policy/SecurityAudit"
 

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from expect import (
+from support.expect import (
     ABSENT_ID,
     denied_elsewhere,
     key_arn,
@@ -12,8 +12,8 @@ from expect import (
     violation,
     violations,
 )
-from node import ACCOUNT, OTHER_ACCOUNT
-from policies import FOREIGN_ROOT, ROOT, conditional, policy, second, statement, text_of
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.policies import FOREIGN_ROOT, ROOT, conditional, policy, second, statement, text_of
 
 # Nobody has made this account.
 NOBODY = "999999999999"

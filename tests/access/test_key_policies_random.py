@@ -9,12 +9,12 @@ from collections import Counter
 
 import pytest
 from conftest import ACCOUNTS
-from keep_alive import Connection
-from node import ACCOUNT, OTHER_ACCOUNT, Node
-from people import new_user
-from policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
-from test_key_policies import LOCKOUT
-from walk_world import Account
+from support.keep_alive import Connection
+from support.node import ACCOUNT, OTHER_ACCOUNT, Node
+from support.people import new_user
+from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
+from access.test_key_policies import LOCKOUT
+from support.walk_world import Account
 
 pytestmark = pytest.mark.dev("what apply accepts is the same on every node")
 

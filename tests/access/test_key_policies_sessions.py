@@ -2,11 +2,11 @@
 holder could put the next one."""
 
 import pytest
-from expect import refused
-from people import iam_of, new_user, unique_name
-from policies import ROOT, allow, policy, statement, text_of
-from sessions import assume, keys_of, new_role
-from test_key_policies import LOCKOUT
+from support.expect import refused
+from support.people import iam_of, new_user, unique_name
+from support.policies import ROOT, allow, policy, statement, text_of
+from support.sessions import assume, keys_of, new_role
+from access.test_key_policies import LOCKOUT
 
 PUTS, MAKES = allow("kms:PutKeyPolicy"), allow("kms:CreateKey")
 # What narrows a session, inline and by managed policies, and whether it could put a policy again.

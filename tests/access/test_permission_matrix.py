@@ -5,16 +5,16 @@ import json
 import re
 
 import pytest
-from expect import OR_ELSEWHERE, alias_arn, denied, denied_ciphertext, denied_explicitly
-from families import enumeration
-from node import LENIENT_HINT, OTHER_ACCOUNT
-from people import iam_of, new_user, unique_name
-from policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
-from test_authorisation import TOUCHES, each_of, each_touch, names, told
-from walk_rows import ROWS
-from walk_rows_stores import ALL_ROWS
-from walk_wires import generated, wire
-from walk_world import Account
+from support.expect import OR_ELSEWHERE, alias_arn, denied, denied_ciphertext, denied_explicitly
+from support.families import enumeration
+from support.node import LENIENT_HINT, OTHER_ACCOUNT
+from support.people import iam_of, new_user, unique_name
+from support.policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
+from access.test_authorisation import TOUCHES, each_of, each_touch, names, told
+from support.walk_rows import ROWS
+from support.walk_rows_stores import ALL_ROWS
+from support.walk_wires import generated, wire
+from support.walk_world import Account
 
 pytestmark = [
     pytest.mark.matrix,

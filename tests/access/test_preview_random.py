@@ -6,14 +6,14 @@ import json
 import os
 import random
 
-from audit_trail import development_node
+from support.audit_trail import development_node
 from botocore.exceptions import ClientError
-from node import OTHER_ACCOUNT
-from people import new_user
-from policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
-from random_policies import Generator
-from reviewing import conditions_of, reviewed
-from sessions import assume, keys_of, new_role, trust
+from support.node import OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
+from access.random_policies import Generator
+from support.reviewing import conditions_of, reviewed
+from support.sessions import assume, keys_of, new_role, trust
 
 CHANGES = int(os.environ.get("KEYSTEAD_POLICY_CHANGES", "40"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))

@@ -1,7 +1,7 @@
 """RehearseKey changes nothing, and needs the rights of the real calls."""
 
-from people import new_user
-from reviewing import review, reviewed
+from support.people import new_user
+from support.reviewing import review, reviewed
 
 DISABLE = {"Operation": "DisableKey"}
 

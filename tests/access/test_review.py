@@ -5,13 +5,13 @@ import re
 
 import pytest
 import urllib3
-from audit_trail import development_node
-from commands import Shell
-from node import ACCOUNT, OTHER_ACCOUNT, serving
-from people import delete_user, new_user
-from policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
-from reviewing import conditions_of, review, reviewed
-from sessions import assume, keys_of, new_role, trust
+from support.audit_trail import development_node
+from support.commands import Shell
+from support.node import ACCOUNT, OTHER_ACCOUNT, serving
+from support.people import delete_user, new_user
+from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
+from support.reviewing import conditions_of, review, reviewed
+from support.sessions import assume, keys_of, new_role, trust
 
 ON_A_KEY = ["ListKeyAccess", "ExplainAccess", "PreviewKeyPolicy"]
 

@@ -5,17 +5,17 @@ import subprocess
 from dataclasses import dataclass
 
 import pytest
-from expect import denied_ciphertext, denied_elsewhere
-from families import enumeration
-from iam_world import policy as document
-from node import ACCOUNT, REGION, START_SECONDS, Node, binary, clean_environment
-from people import new_user
-from policies import allow, statement, text_of
-from services import S3, put_object, register
-from sessions import Session, new_role
-from sessions import assume as assumed
-from sessions import session_of
-from test_permission_matrix import (
+from support.expect import denied_ciphertext, denied_elsewhere
+from support.families import enumeration
+from support.iam_world import policy as document
+from support.node import ACCOUNT, REGION, START_SECONDS, Node, binary, clean_environment
+from support.people import new_user
+from support.policies import allow, statement, text_of
+from support.services import S3, put_object, register
+from support.sessions import Session, new_role
+from support.sessions import assume as assumed
+from support.sessions import session_of
+from access.test_permission_matrix import (
     APART_FROM_KEY_POLICIES,
     POSSIBLE,
     bypassing,
@@ -24,9 +24,9 @@ from test_permission_matrix import (
     said,
     valid,
 )
-from walk_rows import ALONE, ROWS
-from walk_wires import generated, wire
-from walk_world import Account
+from support.walk_rows import ALONE, ROWS
+from support.walk_wires import generated, wire
+from support.walk_world import Account
 
 pytestmark = [
     pytest.mark.matrix,

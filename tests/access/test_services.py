@@ -8,13 +8,13 @@ import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
 import pytest
-from expect import denied, denied_elsewhere, refused
-from iam_world import fresh
-from node import ACCOUNT, OTHER_ACCOUNT, REGION, serving
-from people import delete_user, iam_of, new_user, put_policy
-from policies import ROOT, allow, deny, policy, statement, text_of
-from services import S3, Refused, Service, printed, put_object, register
-from sessions import assume, keys_of, new_role
+from support.expect import denied, denied_elsewhere, refused
+from support.iam_world import fresh
+from support.node import ACCOUNT, OTHER_ACCOUNT, REGION, serving
+from support.people import delete_user, iam_of, new_user, put_policy
+from support.policies import ROOT, allow, deny, policy, statement, text_of
+from support.services import S3, Refused, Service, printed, put_object, register
+from support.sessions import assume, keys_of, new_role
 
 VIA_S3 = {"StringEquals": {"kms:ViaService": f"s3.{REGION}.amazonaws.com"}}
 

@@ -6,8 +6,8 @@ import itertools
 import re
 
 import pytest
-from policies import allow, statement
-from session_cells import (
+from support.policies import allow, statement
+from support.session_cells import (
     ALLOWS,
     BOUNDARY,
     CELLS,
@@ -22,8 +22,8 @@ from session_cells import (
     another_session,
     role_of,
 )
-from test_authorisation import TOUCHES, each_touch
-from test_permission_matrix import (
+from access.test_authorisation import TOUCHES, each_touch
+from access.test_permission_matrix import (
     APART_FROM_KEY_POLICIES,
     Case,
     bypassing,
@@ -34,9 +34,9 @@ from test_permission_matrix import (
     said,
     valid,
 )
-from walk_rows import ROWS
-from walk_wires import generated, wire
-from walk_world import MULTI_REGION, Account
+from support.walk_rows import ROWS
+from support.walk_wires import generated, wire
+from support.walk_world import MULTI_REGION, Account
 
 pytestmark = [pytest.mark.matrix, pytest.mark.dev("every node decides by the same state")]
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
-from iam_world import allow, deny, fresh, policy, refused
-from people import NAME, new_user
-from sessions import ROOT, assume, new_role, trust
+from support.iam_world import allow, deny, fresh, policy, refused
+from support.people import NAME, new_user
+from support.sessions import ROOT, assume, new_role, trust
 
 
 def decision(node, user, action, **more):

@@ -1,7 +1,7 @@
 """Conditions of policies that ask about tags, aliases, names and services, told through boto3."""
 
 import pytest
-from expect import (
+from support.expect import (
     OR_ELSEWHERE,
     alias_arn,
     denied,
@@ -9,10 +9,10 @@ from expect import (
     refused,
     unique_alias,
 )
-from node import OTHER_ACCOUNT
-from people import new_user, put_policy
-from policies import allow, deny, policy, statement, text_of
-from test_story_permissions import SECRET, iam, named, put, user, when
+from support.node import OTHER_ACCOUNT
+from support.people import new_user, put_policy
+from support.policies import allow, deny, policy, statement, text_of
+from access.test_story_permissions import SECRET, iam, named, put, user, when
 
 TEAM = {"TagKey": "team", "TagValue": "blue"}
 

@@ -4,11 +4,11 @@ import base64
 
 import pytest
 from botocore.exceptions import ClientError
-from expect import OR_ELSEWHERE, check_error, denied, denied_elsewhere, refused
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import delete_user, iam_of, new_user, put_policy, unique_name
-from policies import FOREIGN_ROOT, ROOT, allow, deny
-from test_story_permissions import FINANCE, SECRET, iam, user, when
+from support.expect import OR_ELSEWHERE, check_error, denied, denied_elsewhere, refused
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import delete_user, iam_of, new_user, put_policy, unique_name
+from support.policies import FOREIGN_ROOT, ROOT, allow, deny
+from access.test_story_permissions import FINANCE, SECRET, iam, user, when
 
 SUBSET = {"EncryptionContextSubset": FINANCE}
 EQUALS = {"EncryptionContextEquals": FINANCE}

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from expect import (
+from support.expect import (
     denied,
     denied_ciphertext,
     denied_elsewhere,
@@ -11,9 +11,9 @@ from expect import (
     key_arn,
     refused,
 )
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import delete_user, iam_of, new_user, put_policy, unique_name
-from policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import delete_user, iam_of, new_user, put_policy, unique_name
+from support.policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
 
 SECRET = b"four weeks' notice"
 FINANCE = {"department": "finance"}

@@ -4,8 +4,8 @@ may be any."""
 from dataclasses import dataclass
 
 from cryptography.hazmat.primitives.asymmetric import ec
-from families import MESSAGES
-from walk_world import SYMMETRIC, Key, peer
+from support.families import MESSAGES
+from support.walk_world import SYMMETRIC, Key, peer
 
 MESSAGE = b"a text of no interest"
 

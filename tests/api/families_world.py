@@ -7,9 +7,9 @@ import functools
 import pytest
 from botocore import xform_name
 from botocore.exceptions import ClientError
-from shapes import OPERATIONS
-from walk_wires import Answer, Grpc, generated
-from walk_world import Account, encoded
+from support.shapes import OPERATIONS
+from support.walk_wires import Answer, Grpc, generated
+from support.walk_world import Account, encoded
 
 __all__ = ["call", "generated", "keys", "own"]
 

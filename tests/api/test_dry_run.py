@@ -4,16 +4,16 @@ fails as it would have."""
 import base64
 
 import pytest
-from expect import denied_ciphertext, denied_elsewhere, missing
-from families import ALGORITHMS
-from node import OTHER_ACCOUNT
-from shapes import OPERATIONS, lower_camel
-from test_states import cases, check
-from test_walk import audit_line
-from walk import ANSWERS, States
-from walk_rows import ROWS
-from walk_wires import generated, wire
-from walk_world import (
+from support.expect import denied_ciphertext, denied_elsewhere, missing
+from support.families import ALGORITHMS
+from support.node import OTHER_ACCOUNT
+from support.shapes import OPERATIONS, lower_camel
+from api.test_states import cases, check
+from api.test_walk import audit_line
+from support.walk import ANSWERS, States
+from support.walk_rows import ROWS
+from support.walk_wires import generated, wire
+from support.walk_world import (
     MAC,
     SIGNING,
     SYMMETRIC,

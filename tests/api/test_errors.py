@@ -4,7 +4,7 @@ import os
 import random
 
 import pytest
-from expect import (
+from support.expect import (
     ABSENT_ID,
     EMPTY,
     alias_arn,

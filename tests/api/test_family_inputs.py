@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives.serialization import (
     PrivateFormat,
     PublicFormat,
 )
-from expect import violation, violations
-from families import (
+from support.expect import violation, violations
+from support.families import (
     AGREED_SECRETS,
     ALGORITHMS,
     ELSEWHERE,
@@ -26,8 +26,8 @@ from families import (
     enumeration,
     hashes_twice,
 )
-from families_world import call, generated, keys, own
-from walk_world import peer
+from api.families_world import call, generated, keys, own
+from support.walk_world import peer
 
 pytestmark = [pytest.mark.matrix, pytest.mark.one_node]
 

@@ -1,10 +1,10 @@
 """A key of any kind is the same after its node was stopped and started again."""
 
 import pytest
-from families import ALGORITHMS, MESSAGES, has_public_key
-from families_requests import Case
-from families_world import Boto3, Calls
-from walk_world import Account
+from support.families import ALGORITHMS, MESSAGES, has_public_key
+from api.families_requests import Case
+from api.families_world import Boto3, Calls
+from support.walk_world import Account
 
 # Of each usage, the operation whose answer tells one key from another: what it is sent was made
 # with the key, or its answer is always the same.

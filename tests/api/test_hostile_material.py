@@ -3,12 +3,12 @@
 import os
 
 import pytest
-from ber import pkcs8_in_ber
+from support.ber import pkcs8_in_ber
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519, rsa
-from expect import EMPTY, refused
-from importing import (
+from support.expect import EMPTY, refused
+from support.importing import (
     FOR_EVER,
     OAEP,
     PAIRS,
@@ -23,8 +23,8 @@ from importing import (
     use,
     wrap,
 )
-from made_outside import make_key, pkcs8
-from outside import der, openssl
+from support.made_outside import make_key, pkcs8
+from support.outside import der, openssl
 
 
 def bad_materials():

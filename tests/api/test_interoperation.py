@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.serialization import (
     load_der_private_key,
     load_der_public_key,
 )
-from expect import EMPTY, refused
-from families import (
+from support.expect import EMPTY, refused
+from support.families import (
     ALGORITHMS,
     ENCAPSULATIONS,
     ENCRYPTERS,
@@ -31,8 +31,8 @@ from families import (
     has_public_key,
     hashes_twice,
 )
-from families_world import keys, own
-from outside import (
+from api.families_world import keys, own
+from support.outside import (
     CURVES,
     HASHES,
     KEM_512_PUBLIC,

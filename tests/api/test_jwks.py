@@ -7,10 +7,10 @@ import jwt
 import pytest
 import urllib3
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
-from expect import refused
+from support.expect import refused
 from jwt.utils import base64url_encode
-from node import ACCOUNT, OTHER_ACCOUNT, serving
-from people import new_user
+from support.node import ACCOUNT, OTHER_ACCOUNT, serving
+from support.people import new_user
 
 PATH = "/.well-known/jwks.json"
 PREFIX = "alias/well-known/jwks/"

@@ -2,7 +2,7 @@
 is in `families`; everything else is refused in the way that this file says."""
 
 import pytest
-from families import (
+from support.families import (
     ALGORITHMS,
     ELSEWHERE,
     LISTED_AS,
@@ -13,8 +13,8 @@ from families import (
     enumeration,
     has_public_key,
 )
-from families_requests import USES, Case
-from families_world import call, generated, keys, own
+from api.families_requests import USES, Case
+from api.families_world import call, generated, keys, own
 
 pytestmark = [pytest.mark.matrix, pytest.mark.one_node]
 

@@ -5,8 +5,8 @@ import subprocess
 import uuid
 
 import pytest
-from expect import refused
-from node import ACCOUNT, OTHER_ACCOUNT, binary, harness
+from support.expect import refused
+from support.node import ACCOUNT, OTHER_ACCOUNT, binary, harness
 
 INVALID = "The marker is not valid for this request."
 ROOT = f"arn:aws:iam::{ACCOUNT}:root"

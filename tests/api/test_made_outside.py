@@ -12,8 +12,8 @@ import subprocess
 
 import pytest
 from cryptography.hazmat.primitives.serialization import load_der_private_key, load_der_public_key
-from families import ALGORITHMS, MACS, MESSAGES, SIGNERS
-from made_outside import (
+from support.families import ALGORITHMS, MACS, MESSAGES, SIGNERS
+from support.made_outside import (
     given,
     mac,
     mac_by_openssl,
@@ -24,8 +24,8 @@ from made_outside import (
     sign_by_openssl,
     verifies_mac,
 )
-from node import harness
-from outside import CURVES, der, openssl_verifies, require_openssl, verifies
+from support.node import harness
+from support.outside import CURVES, der, openssl_verifies, require_openssl, verifies
 
 pytestmark = pytest.mark.matrix
 

@@ -8,7 +8,7 @@ import json
 
 import pytest
 from botocore import xform_name
-from expect import (
+from support.expect import (
     alias_arn,
     denied,
     denied_elsewhere,
@@ -17,10 +17,10 @@ from expect import (
     refused,
     unique_alias,
 )
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node
-from people import iam_of, new_user, put_policy
-from policies import ROOT, allow, deny, policy, text_of
-from test_story_boto3 import wait_until
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node
+from support.people import iam_of, new_user, put_policy
+from support.policies import ROOT, allow, deny, policy, text_of
+from api.test_story_boto3 import wait_until
 
 DAY = datetime.timedelta(days=1)
 YEAR = 365 * DAY

@@ -4,7 +4,7 @@ import json
 import time
 
 import pytest
-from expect import alias_arn, pages, refused, unique_alias
+from support.expect import alias_arn, pages, refused, unique_alias
 
 
 class TestAliases:

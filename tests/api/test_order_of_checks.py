@@ -2,10 +2,10 @@
 first the usage of the key, then its state, then the algorithm and what it needs."""
 
 import pytest
-from expect import ABSENT_ID, no_such_key
-from families_requests import USES, Case, symmetric_blob
-from families_world import call, generated, keys, own
-from walk_world import SYMMETRIC
+from support.expect import ABSENT_ID, no_such_key
+from api.families_requests import USES, Case, symmetric_blob
+from api.families_world import call, generated, keys, own
+from support.walk_world import SYMMETRIC
 
 pytestmark = pytest.mark.matrix
 

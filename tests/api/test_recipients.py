@@ -14,12 +14,12 @@ import cbor2
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
-from expect import refused, refused_saying
-from key_stores import Store, encrypt
-from nitro import MODULE, PCRS, Certified, Nitro, enclave_key, opened, public_der, recipient
-from people import new_user
-from policies import allow
-from test_walk import audit_line
+from support.expect import refused, refused_saying
+from support.key_stores import Store, encrypt
+from support.nitro import MODULE, PCRS, Certified, Nitro, enclave_key, opened, public_der, recipient
+from support.people import new_user
+from support.policies import allow
+from api.test_walk import audit_line
 
 pytestmark = pytest.mark.one_node
 

@@ -7,10 +7,10 @@ import time
 import uuid
 
 import pytest
-from expect import unique_alias
-from policies import policy, statement, text_of
-from test_story_boto3 import wait_until
-from walk_world import IMPORTED, SYMMETRIC, Account, Key, root_of
+from support.expect import unique_alias
+from support.policies import policy, statement, text_of
+from api.test_story_boto3 import wait_until
+from support.walk_world import IMPORTED, SYMMETRIC, Account, Key, root_of
 
 DAY = datetime.timedelta(days=1)
 MINUTE = datetime.timedelta(minutes=1)

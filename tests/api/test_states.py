@@ -6,17 +6,17 @@ import itertools
 
 import grpc
 import pytest
-from expect import ANY, alias_arn
-from families_requests import USES
-from families import enumeration
-from key_stores import Store
-from shapes import OPERATIONS
-from states_open import IMPOSSIBLE, KEYLESS, OF_RELATIVES
-from test_story_boto3 import wait_until
-from walk import ANSWERS, States
-from walk_rows import ROWS
-from walk_wires import Grpc, Json, generated, wire
-from walk_world import ENCAPSULATION, IMPORTED, SYMMETRIC, WAYS, Account, Key, key_of, reachable
+from support.expect import ANY, alias_arn
+from api.families_requests import USES
+from support.families import enumeration
+from support.key_stores import Store
+from support.shapes import OPERATIONS
+from api.states_open import IMPOSSIBLE, KEYLESS, OF_RELATIVES
+from api.test_story_boto3 import wait_until
+from support.walk import ANSWERS, States
+from support.walk_rows import ROWS
+from support.walk_wires import Grpc, Json, generated, wire
+from support.walk_world import ENCAPSULATION, IMPORTED, SYMMETRIC, WAYS, Account, Key, key_of, reachable
 
 pytestmark = pytest.mark.matrix
 

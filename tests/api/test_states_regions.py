@@ -2,14 +2,14 @@
 as that is out of reach: what the table of key states of the AWS KMS developer guide says."""
 
 import pytest
-from expect import ANY, alias_arn, key_arn
-from link import Links
-from node import OTHER_REGION, eventually
-from regions import connected, status
-from walk import ANSWERS, States
-from walk_rows import ROWS
-from walk_wires import Json
-from walk_world import EXTERNAL, IMPORTED, MATERIALS, MULTI_REGION, SYMMETRIC, Account, Key
+from support.expect import ANY, alias_arn, key_arn
+from support.link import Links
+from support.node import OTHER_REGION, eventually
+from support.regions import connected, status
+from support.walk import ANSWERS, States
+from support.walk_rows import ROWS
+from support.walk_wires import Json
+from support.walk_world import EXTERNAL, IMPORTED, MATERIALS, MULTI_REGION, SYMMETRIC, Account, Key
 
 pytestmark = pytest.mark.dev("it starts two Regions itself")
 

@@ -5,7 +5,7 @@ import re
 import time
 
 import pytest
-from expect import (
+from support.expect import (
     ABSENT_ID,
     EMPTY,
     UUID,

@@ -5,11 +5,11 @@ import datetime
 import os
 
 import pytest
-from ber import pkcs8_in_ber
+from support.ber import pkcs8_in_ber
 from cryptography.hazmat.primitives import serialization
-from expect import EMPTY, refused, refused_saying
-from families import enumeration
-from importing import (
+from support.expect import EMPTY, refused, refused_saying
+from support.families import enumeration
+from support.importing import (
     FOR_EVER,
     OAEP,
     PAIRS,
@@ -27,8 +27,8 @@ from importing import (
     wrap,
     wrap_by_openssl,
 )
-from outside import openssl
-from test_story_boto3 import wait_until
+from support.outside import openssl
+from api.test_story_boto3 import wait_until
 
 pytestmark = pytest.mark.matrix
 

@@ -7,8 +7,8 @@ import time
 
 import pytest
 from botocore.exceptions import ClientError
-from expect import pages, refused, refused_saying
-from importing import FOR_EVER, import_material, new_external_key, parameters, until
+from support.expect import pages, refused, refused_saying
+from support.importing import FOR_EVER, import_material, new_external_key, parameters, until
 
 NEW = {"ImportType": "NEW_KEY_MATERIAL"}
 EXISTING = {"ImportType": "EXISTING_KEY_MATERIAL"}

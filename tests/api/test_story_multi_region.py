@@ -4,10 +4,10 @@ import datetime
 import json
 
 import pytest
-from expect import key_arn, refused
-from importing import import_material, new_external_key
-from node import ACCOUNT, OTHER_REGION, REGION, Node, eventually
-from policies import policy, statement
+from support.expect import key_arn, refused
+from support.importing import import_material, new_external_key
+from support.node import ACCOUNT, OTHER_REGION, REGION, Node, eventually
+from support.policies import policy, statement
 
 pytestmark = pytest.mark.dev("it calls the other Region of the same process")
 

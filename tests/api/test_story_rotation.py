@@ -8,11 +8,11 @@ import os
 
 import grpc
 import pytest
-from expect import pages, refused
-from node import ACCOUNT, Node
-from test_story_boto3 import wait_until
-from walk_wires import Grpc, generated
-from walk_world import Account
+from support.expect import pages, refused
+from support.node import ACCOUNT, Node
+from api.test_story_boto3 import wait_until
+from support.walk_wires import Grpc, generated
+from support.walk_world import Account
 
 DAY = datetime.timedelta(days=1)
 ON_DEMAND_LIMIT = 25

@@ -3,10 +3,10 @@
 import uuid
 
 import pytest
-from expect import refused, refused_saying
-from node import OTHER_ACCOUNT
-from people import new_user
-from policies import allow
+from support.expect import refused, refused_saying
+from support.node import OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import allow
 
 SERVICE = "resourcegroupstaggingapi"
 

@@ -4,7 +4,7 @@ import base64
 import json
 
 import pytest
-from expect import ABSENT_ID, UUID, missing, refused, violation, violations
+from support.expect import ABSENT_ID, UUID, missing, refused, violation, violations
 
 
 class TestViolations:

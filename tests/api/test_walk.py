@@ -6,13 +6,13 @@ import base64
 import json
 
 import pytest
-from expect import missing, violation, violations
-from nitro import opened, recipient
-from shapes import OPERATIONS, blob, broken, lower_camel, structure_problems, wrong_type
-from walk import Call
-from walk_rows_stores import ALL_ROWS as ROWS
-from walk_wires import Grpc, Json, generated, wire
-from walk_world import MULTI_REGION, SYMMETRIC, Account, encoded
+from support.expect import missing, violation, violations
+from support.nitro import opened, recipient
+from support.shapes import OPERATIONS, blob, broken, lower_camel, structure_problems, wrong_type
+from support.walk import Call
+from support.walk_rows_stores import ALL_ROWS as ROWS
+from support.walk_wires import Grpc, Json, generated, wire
+from support.walk_world import MULTI_REGION, SYMMETRIC, Account, encoded
 
 pytestmark = pytest.mark.matrix
 

@@ -27,9 +27,9 @@ import tempfile
 import threading
 import time
 
-import keep_alive
-from cluster import running
-from node import ACCOUNT, binary, clean_environment, eventually
+from support import keep_alive
+from support.cluster import running
+from support.node import ACCOUNT, binary, clean_environment, eventually
 
 CALLERS = 6
 PATIENCE_SECONDS = 60

@@ -19,11 +19,11 @@ import traceback
 from datetime import UTC, datetime
 from unittest import mock
 
-import audit_answers as answers
-from audit_trail import make_noise, request_id
-from node import ACCOUNT, eventually, features
-from releases import CLUSTER_VERSION, SECOND, WITH_SIGNED_TRAIL
-from sealing import unformed
+from support import audit_answers as answers
+from support.audit_trail import make_noise, request_id
+from support.node import ACCOUNT, eventually, features
+from support.releases import CLUSTER_VERSION, SECOND, WITH_SIGNED_TRAIL
+from support.sealing import unformed
 
 PATIENCE_SECONDS = 90
 STEP_SECONDS, KEEP_SECONDS = 180, 3600

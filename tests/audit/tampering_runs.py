@@ -18,9 +18,9 @@ import time
 import traceback
 import uuid
 
-from audit_answers import key_usage
-from audit_trail import exported, in_file, lookup, make_noise, parse_lines, records_in, request_id
-from node import Server, eventually
+from support.audit_answers import key_usage
+from support.audit_trail import exported, in_file, lookup, make_noise, parse_lines, records_in, request_id
+from support.node import Server, eventually
 
 WORKERS = 4
 SETTINGS = {"audit": {"max_size": "1MiB"}}

@@ -6,16 +6,16 @@ import functools
 import json
 import shutil
 
-import audit_runs
+from audit import audit_runs
 import pytest
-from audit_runs import change_of, exported, is_packed, segments
-from audit_trail import exported_with_gaps
+from audit.audit_runs import change_of, exported, is_packed, segments
+from support.audit_trail import exported_with_gaps
 from botocore.exceptions import ClientError
-from cluster import running
-from expect import refused
-from node import Server, eventually
-from releases import CLUSTER_VERSION, SECOND
-from sealing import seal_file, unformed
+from support.cluster import running
+from support.expect import refused
+from support.node import Server, eventually
+from support.releases import CLUSTER_VERSION, SECOND
+from support.sealing import seal_file, unformed
 
 PATIENCE_SECONDS = 60
 WITHOUT_SEARCH = SECOND

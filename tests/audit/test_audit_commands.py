@@ -14,7 +14,7 @@ import subprocess
 import types
 
 import pytest
-from audit_trail import (
+from support.audit_trail import (
     add_account,
     development_node,
     exported,
@@ -32,13 +32,13 @@ from audit_trail import (
     used_by_release,
 )
 from botocore.exceptions import ClientError
-from expect import ABSENT_ID
-from node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually, serving
-from people import new_user
-from policies import ROOT, allow, policy, statement
-from releases import RELEASES
-from services import S3, put_object, register
-from sessions import assume, keys_of, new_role
+from support.expect import ABSENT_ID
+from support.node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually, serving
+from support.people import new_user
+from support.policies import ROOT, allow, policy, statement
+from support.releases import RELEASES
+from support.services import S3, put_object, register
+from support.sessions import assume, keys_of, new_role
 
 ALIAS = "alias/payments"
 # The exit status after a denial.

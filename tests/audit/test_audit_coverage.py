@@ -4,18 +4,18 @@ import json
 import shutil
 import time
 
-import coverage_runs
+from audit import coverage_runs
 import grpc
 import pytest
-from audit_answers import FAKETIME, in_text, key_usage, tailing
-from audit_trail import exported, keystead, make_noise, output, record_of, request_id, request_ids
-from cluster import running
-from coverage_runs import PATIENCE_SECONDS, trail_of
-from expect import refused
-from node import eventually
-from people import new_user
-from releases import WITH_SIGNED_TRAIL
-from sealing import unformed
+from support.audit_answers import FAKETIME, in_text, key_usage, tailing
+from support.audit_trail import exported, keystead, make_noise, output, record_of, request_id, request_ids
+from support.cluster import running
+from audit.coverage_runs import PATIENCE_SECONDS, trail_of
+from support.expect import refused
+from support.node import eventually
+from support.people import new_user
+from support.releases import WITH_SIGNED_TRAIL
+from support.sealing import unformed
 
 needs_faketime = pytest.mark.skipif(FAKETIME is None, reason="libfaketime is not installed")
 

@@ -11,11 +11,11 @@ import subprocess
 
 import pytest
 import urllib3
-from audit_trail import add_account, exported, output, request_id, started, used_by_release
+from support.audit_trail import add_account, exported, output, request_id, started, used_by_release
 from botocore.exceptions import ClientError
-from expect import refused
-from node import OTHER_ACCOUNT, Server, eventually, serving
-from releases import FIRST, SECOND
+from support.expect import refused
+from support.node import OTHER_ACCOUNT, Server, eventually, serving
+from support.releases import FIRST, SECOND
 
 CALLS = 20
 ROTATION = {"rotate_at": "64KiB", "rotate_keep": 2}

@@ -6,7 +6,7 @@ import time
 import types
 
 import pytest
-from audit_trail import (
+from support.audit_trail import (
     add_account,
     exported,
     failed,
@@ -20,10 +20,10 @@ from audit_trail import (
     request_id,
     request_ids,
 )
-from node import ACCOUNT, OTHER_ACCOUNT, eventually, serving
-from people import new_user
-from policies import ROOT, allow, policy, statement
-from sessions import assume, keys_of, new_role, trust
+from support.node import ACCOUNT, OTHER_ACCOUNT, eventually, serving
+from support.people import new_user
+from support.policies import ROOT, allow, policy, statement
+from support.sessions import assume, keys_of, new_role, trust
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 import urllib3
-from audit_trail import (
+from support.audit_trail import (
     add_account,
     development_node,
     exported,
@@ -24,8 +24,8 @@ from audit_trail import (
     request_id,
     started,
 )
-from importing import import_material, new_external_key, until
-from node import (
+from support.importing import import_material, new_external_key, until
+from support.node import (
     ACCOUNT,
     EXPORT,
     OTHER_ACCOUNT,
@@ -36,10 +36,10 @@ from node import (
     new_client,
     serving,
 )
-from people import new_user
-from policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
-from sessions import assume, keys_of, new_role, trust
-from test_retries import losing_first_replies
+from support.people import new_user
+from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
+from support.sessions import assume, keys_of, new_role, trust
+from clients.sdks.test_retries import losing_first_replies
 
 STRANGERS_BYTES = 3 << 10
 

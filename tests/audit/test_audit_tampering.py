@@ -6,11 +6,11 @@ import re
 import uuid
 
 import pytest
-import tampering_runs
-from audit_trail import exported, keystead, output, record_of
-from cluster import running
-from coverage_runs import trail_of
-from node import eventually
+from audit import tampering_runs
+from support.audit_trail import exported, keystead, output, record_of
+from support.cluster import running
+from audit.coverage_runs import trail_of
+from support.node import eventually
 
 
 @pytest.fixture

@@ -5,11 +5,11 @@ import json
 import types
 
 import pytest
-from audit_trail import development_node, failed, lookup, records_in, request_id, request_ids
-from expect import ABSENT_ID, key_arn, refused
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import new_user
-from policies import allow, deny
+from support.audit_trail import development_node, failed, lookup, records_in, request_id, request_ids
+from support.expect import ABSENT_ID, key_arn, refused
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import allow, deny
 
 SECOND = datetime.timedelta(seconds=1)
 USES = 55

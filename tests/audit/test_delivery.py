@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 import urllib3
-from node import ACCOUNT, EXPORT, OTHER_ACCOUNT, REGION, Server, clean_environment, eventually
-from seaweed import Seaweed
+from support.node import ACCOUNT, EXPORT, OTHER_ACCOUNT, REGION, Server, clean_environment, eventually
+from support.seaweed import Seaweed
 
 WEED = os.environ.get("AUDIT_WEED")
 pytestmark = pytest.mark.skipif(not WEED, reason="micromamba, which installs SeaweedFS, is missing")

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from audit_trail import (
+from support.audit_trail import (
     exported,
     keystead,
     lookup,
@@ -21,9 +21,9 @@ from audit_trail import (
     request_id,
     request_ids,
 )
-from cluster import running
-from node import ACCOUNT, REGION, eventually
-from seaweed import Seaweed
+from support.cluster import running
+from support.node import ACCOUNT, REGION, eventually
+from support.seaweed import Seaweed
 
 WEED = os.environ.get("AUDIT_WEED")
 pytestmark = pytest.mark.skipif(not WEED, reason="micromamba, which installs SeaweedFS, is missing")

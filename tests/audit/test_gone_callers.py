@@ -5,9 +5,9 @@ import json
 import time
 
 import grpc
-from cluster import running
-from node import eventually
-from protos import PACKAGE, generated, message  # noqa: F401
+from support.cluster import running
+from support.node import eventually
+from support.protos import PACKAGE, generated, message  # noqa: F401
 
 CALLS = 1000
 # Up to about as long as a call takes.

@@ -1,16 +1,16 @@
 """Every node gives the same last use as the counts, or says that it may lack one."""
 
-import audit_answers
+from support import audit_answers
 import pytest
-from audit_trail import keystead
-from expect import refused
-from node import eventually
-from people import new_user
-from policies import allow, deny
-from releases import RELEASES
-from reviewing import reviewed
-from sealing import unformed
-from sessions import assume, keys_of, new_role
+from support.audit_trail import keystead
+from support.expect import refused
+from support.node import eventually
+from support.people import new_user
+from support.policies import allow, deny
+from support.releases import RELEASES
+from support.reviewing import reviewed
+from support.sealing import unformed
+from support.sessions import assume, keys_of, new_role
 
 PATIENCE_SECONDS = 30
 

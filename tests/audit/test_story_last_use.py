@@ -7,8 +7,8 @@ import subprocess
 import time
 
 import pytest
-from expect import refused
-from node import binary, eventually, serving
+from support.expect import refused
+from support.node import binary, eventually, serving
 
 DAY = datetime.timedelta(days=1)
 # So often a node tells the state of uses in these tests, and so long it takes at most until then.

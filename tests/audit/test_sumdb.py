@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from node import ROOT, binary, eventually, serving
+from support.node import ROOT, binary, eventually, serving
 
 VERIFIER = os.environ.get("AUDIT_VERIFIER")
 pytestmark = pytest.mark.skipif(not VERIFIER, reason="Go is not installed")

@@ -4,7 +4,7 @@ import json
 import os
 
 import pytest
-from declaring import (
+from support.declaring import (
     ATTACHED,
     LIMIT,
     LOOK,
@@ -15,7 +15,7 @@ from declaring import (
     signs,
     trust,
 )
-from policies import allow, deny, policy, text_of
+from support.policies import allow, deny, policy, text_of
 
 
 class TestApplying:

@@ -1,8 +1,8 @@
 """`keystead apply`: what it refuses, so that half a file does no harm, and what it warns of."""
 
-from declaring import OWN, Terminal, listing
-from people import delete_user
-from policies import allow, policy, text_of
+from support.declaring import OWN, Terminal, listing
+from support.people import delete_user
+from support.policies import allow, policy, text_of
 
 ADMINISTRATOR = text_of(policy(allow("*")))
 

@@ -1,7 +1,7 @@
 """OIDC providers that a file of `keystead apply` declares."""
 
 import pytest
-from declaring import signs
+from support.declaring import signs
 
 URL = "https://idp.example.com/tenant"
 PROVIDER = f"""

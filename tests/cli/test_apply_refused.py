@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from declaring import (
+from support.declaring import (
     ATTACHED,
     BAD_POLICY,
     LIMIT,
@@ -13,7 +13,7 @@ from declaring import (
     signs,
     trust,
 )
-from policies import text_of
+from support.policies import text_of
 
 MISTAKES = {
     "no TOML": (("[[account]]", "[[account"), "TOML parse error"),

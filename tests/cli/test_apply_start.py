@@ -3,10 +3,10 @@
 import subprocess
 
 import pytest
-from certificates import Authority
-from declaring import BAD_POLICY, OWN, Operator, listing
-from node import ACCOUNT, EXPORT, Node, Server, binary, clean_environment, serving
-from policies import text_of
+from support.certificates import Authority
+from support.declaring import BAD_POLICY, OWN, Operator, listing
+from support.node import ACCOUNT, EXPORT, Node, Server, binary, clean_environment, serving
+from support.policies import text_of
 
 NAME = "alice.operators.example"
 

@@ -9,8 +9,8 @@ import tempfile
 
 import pytest
 import urllib3
-from certificates import DAY, Authority
-from node import Server, binary, clean_environment, serving
+from support.certificates import DAY, Authority
+from support.node import Server, binary, clean_environment, serving
 
 MARK = "\ufeff"
 # The user and the group nobody.

@@ -6,9 +6,9 @@ import threading
 
 import pytest
 import urllib3
-from commands import Shell
-from people import delete_user, iam_of, new_user, unique_name
-from policies import allow, deny
+from support.commands import Shell
+from support.people import delete_user, iam_of, new_user, unique_name
+from support.policies import allow, deny
 
 
 @contextlib.contextmanager

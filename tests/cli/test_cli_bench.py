@@ -6,10 +6,10 @@ import signal
 import subprocess
 
 import pytest
-from audit_trail import keystead, output
-from node import binary, eventually, serving
-from people import new_user
-from policies import allow
+from support.audit_trail import keystead, output
+from support.node import binary, eventually, serving
+from support.people import new_user
+from support.policies import allow
 
 pytestmark = pytest.mark.dev("it calls one node, with its exports")
 

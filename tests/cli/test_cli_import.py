@@ -7,8 +7,8 @@ import json
 import subprocess
 
 import pytest
-from ber import pkcs8_in_ber
-from importing import (
+from support.ber import pkcs8_in_ber
+from support.importing import (
     OAEP,
     PAIRS,
     SECRETS,
@@ -18,11 +18,11 @@ from importing import (
     new_external_key,
     until,
 )
-from made_outside import make_key_by_openssl
-from node import binary
-from outside import openssl
-from people import unique_name
-from test_story_import import SPECS, state, use
+from support.made_outside import make_key_by_openssl
+from support.node import binary
+from support.outside import openssl
+from support.people import unique_name
+from api.test_story_import import SPECS, state, use
 
 pytestmark = pytest.mark.matrix
 

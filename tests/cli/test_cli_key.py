@@ -6,11 +6,11 @@ import random
 import re
 
 import pytest
-from commands import Shell
+from support.commands import Shell
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
-from expect import unique_alias
-from outside import openssl, verifies
-from policies import policy, statement
+from support.expect import unique_alias
+from support.outside import openssl, verifies
+from support.policies import policy, statement
 
 SIZES = [0, 4096, 4097, 3_000_000]
 PSS = ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest"]

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from commands import Shell
-from people import new_user
-from policies import ROOT, allow, deny, policy, statement
+from support.commands import Shell
+from support.people import new_user
+from support.policies import ROOT, allow, deny, policy, statement
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from node import binary
+from support.node import binary
 
 
 def run(server, line, stdin="", **variables):

@@ -5,9 +5,9 @@ import re
 import subprocess
 
 import pytest
-from node import binary, serving
-from people import new_user
-from policies import ROOT, allow, policy, statement, text_of
+from support.node import binary, serving
+from support.people import new_user
+from support.policies import ROOT, allow, policy, statement, text_of
 
 TEXT = "before\x1b[2J\x9b31m\u202e\u2066\rafter"
 ACTING = re.compile("[\x1b\x9b\u202e\u2066\r]")

@@ -3,7 +3,7 @@
 import socket
 
 import pytest
-from commands import Shell
+from support.commands import Shell
 
 ROLE = "--role-arn=arn:aws:iam::000000000000:role/a"
 PROFILE = "[profile old]\naws_access_key_id = test\naws_secret_access_key = test\n"

@@ -15,8 +15,8 @@ import pytest
 from aws_cryptographic_material_providers.mpl import AwsCryptographicMaterialProviders, models
 from aws_cryptographic_material_providers.mpl.config import MaterialProvidersConfig
 from aws_encryption_sdk import Algorithm, CommitmentPolicy
-from commands import Shell
-from node import OTHER_REGION, REGION, binary
+from support.commands import Shell
+from support.node import OTHER_REGION, REGION, binary
 
 FRAME = 64 * 1024
 SUITES = {

@@ -8,8 +8,8 @@ import time
 
 import boto3
 import pytest
-from node import ACCOUNT, REGION, binary, clean_environment, serving
-from oidc import Issuer, Site
+from support.node import ACCOUNT, REGION, binary, clean_environment, serving
+from support.oidc import Issuer, Site
 
 CLIENT = "keystead-cli"
 GRANT = "urn:ietf:params:oauth:grant-type:device_code"

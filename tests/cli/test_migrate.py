@@ -4,11 +4,11 @@ import json
 
 import pytest
 import urllib3
-from audit_trail import development_node
-from commands import Shell
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, serving
-from people import new_user
-from policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
+from support.audit_trail import development_node
+from support.commands import Shell
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, serving
+from support.people import new_user
+from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
 
 CHANGES = ["CreateKey", "EnableKeyRotation", "DisableKey", "CreateAlias", "UntagResource"]
 
@@ -261,7 +261,7 @@ def test_tags_do_not_make_the_key_of_another_a_copy(move):
 
 
 def test_the_key_of_another_does_not_pass_for_a_finished_copy(move):
-    """tests/cluster/test_earlier_copies.py has the copies of release 0.4.0."""
+    """tests/upgrades/test_earlier_copies.py has the copies of release 0.4.0."""
     move.create("pay")
     bob, key = claim(move, "pay")
     printed = move.run("--yes", status=1)

@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 import pytest
-from node import binary
+from support.node import binary
 
 # So many that the test can stop the command while it writes their folders.
 MACHINES = [f"kms-{number}.example" for number in range(99)]

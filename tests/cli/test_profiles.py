@@ -12,10 +12,10 @@ from unittest import mock
 import boto3
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
-from node import ACCOUNT, OTHER_REGION, REGION, binary, clean_environment
-from oidc import Site
-from people import new_user, unique_name
-from policies import allow
+from support.node import ACCOUNT, OTHER_REGION, REGION, binary, clean_environment
+from support.oidc import Site
+from support.people import new_user, unique_name
+from support.policies import allow
 
 pytestmark = pytest.mark.dev("one endpoint serves two Regions")
 

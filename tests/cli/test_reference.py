@@ -4,7 +4,7 @@ import pathlib
 import subprocess
 
 import pytest
-from node import binary
+from support.node import binary
 
 REFERENCE = pathlib.Path(__file__).parents[2] / "scripts/reference"
 

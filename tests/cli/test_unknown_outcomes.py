@@ -7,8 +7,8 @@ import threading
 
 import pytest
 import urllib3
-from audit_trail import development_node
-from commands import Shell
+from support.audit_trail import development_node
+from support.commands import Shell
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ import subprocess
 import tomllib
 
 import urllib3
-from node import ROOT, binary, serving
+from support.node import ROOT, binary, serving
 
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 

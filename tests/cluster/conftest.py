@@ -1,7 +1,7 @@
 """What the tests of a region of three nodes share."""
 
 import pytest
-from cluster import running
+from support.cluster import running
 
 pytest_plugins = ["needs", "share", "temporary"]
 

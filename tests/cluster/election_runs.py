@@ -9,9 +9,9 @@ import sys
 import time
 
 from botocore.exceptions import ClientError
-from cluster import SETTLE_SECONDS
-from node import eventually
-from slow_machines import slow_cluster
+from support.cluster import SETTLE_SECONDS
+from support.node import eventually
+from support.slow_machines import slow_cluster
 
 MAX_OUTAGE_SECONDS = 20
 CASES = {

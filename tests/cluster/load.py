@@ -3,7 +3,7 @@
 import contextlib
 import threading
 
-from node import eventually
+from support.node import eventually
 
 WORKERS = 4
 ROUNDS = 10

@@ -8,7 +8,7 @@ import ssl
 import tempfile
 
 import grpc
-from certificates import Authority, Issued
+from support.certificates import Authority, Issued
 
 SERVICE = "keystead.peer.v1.Peer"
 # A client of HTTP/2 begins with this, and an empty frame of settings.

@@ -2,7 +2,7 @@
 
 import os
 
-from node import features
+from support.node import features
 
 REAL = 50_000
 # Fewer than that, where the program lets a test say so: the way is the same.

@@ -3,11 +3,11 @@
 import secrets
 import subprocess
 
-import ports
+from support import ports
 import pytest
-from cluster import running
-from node import binary, eventually
-from sealing import unformed
+from support.cluster import running
+from support.node import binary, eventually
+from support.sealing import unformed
 
 PATIENCE_SECONDS = 60
 NAME = "members.test"

@@ -5,7 +5,7 @@ import os
 import pathlib
 from concurrent.futures import ThreadPoolExecutor, wait
 
-from cluster import running
+from support.cluster import running
 
 
 def test_rsa_keys_get_a_tenth_of_a_busy_processor():

@@ -9,12 +9,12 @@ import subprocess
 import uuid
 
 import pytest
-from importing import import_material, make_material, new_external_key
-from link import Link
-from node import ACCOUNT, OTHER_ACCOUNT
-from sealing import seal_now, unformed
-from sessions import keys_of
-from tls_recording import opened, read_keys
+from support.importing import import_material, make_material, new_external_key
+from support.link import Link
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.sealing import seal_now, unformed
+from support.sessions import keys_of
+from support.tls_recording import opened, read_keys
 
 # How many there are; `scripts/long canaries` makes more.
 CANARIES = int(os.environ.get("KEYSTEAD_CANARIES", "100"))

@@ -4,12 +4,12 @@ import importlib
 
 import grpc
 import pytest
-from certificates import Authority, Issued
-from cluster import ABSENT_ACCOUNT
-from expect import key_arn
-from node import ACCOUNT, OTHER_ACCOUNT
-from peers import HOUR
-from protos import PACKAGE, generated, message
+from support.certificates import Authority, Issued
+from support.cluster import ABSENT_ACCOUNT
+from support.expect import key_arn
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from cluster.peers import HOUR
+from support.protos import PACKAGE, generated, message
 
 UNLISTED_ACCOUNT = "888888888888"
 

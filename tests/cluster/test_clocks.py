@@ -7,11 +7,11 @@ import time
 from dataclasses import dataclass
 
 import pytest
-from cluster import running
-from node import eventually, features
-from protos import generated
-from walk_wires import Grpc
-from walk_world import IMPORTED, MATERIALS, SYMMETRIC, Account
+from support.cluster import running
+from support.node import eventually, features
+from support.protos import generated
+from support.walk_wires import Grpc
+from support.walk_world import IMPORTED, MATERIALS, SYMMETRIC, Account
 
 HOUR = 3600
 # How far the replicated clock may be from the median of the nodes' clocks, and how much earlier by

@@ -2,9 +2,9 @@
 
 import contextlib
 
-from cluster import running
-from link import Link
-from node import eventually
+from support.cluster import running
+from support.link import Link
+from support.node import eventually
 
 PATIENCE_SECONDS = 30
 

@@ -8,9 +8,9 @@ import time
 
 import botocore.exceptions
 import pytest
-from cluster import running
-from expect import refused
-from node import eventually
+from support.cluster import running
+from support.expect import refused
+from support.node import eventually
 
 SIZE, MIN_FREE = 256 << 20, 64 << 20
 MEBIBYTE = 1 << 20

@@ -6,9 +6,9 @@ import os
 import re
 
 import pytest
-from cluster import running
-from importing import import_material, make_material, new_external_key
-from node import REGION, eventually, features
+from support.cluster import running
+from support.importing import import_material, make_material, new_external_key
+from support.node import REGION, eventually, features
 
 WITHIN_SECONDS = 8
 PATIENCE_SECONDS = 60

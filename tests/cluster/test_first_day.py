@@ -7,12 +7,12 @@ import time
 import grpc
 import pytest
 import urllib3
-from certificates import DAY, Authority
-from cluster import Cluster
+from support.certificates import DAY, Authority
+from support.cluster import Cluster
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
-from importing import import_material, until
-from node import ACCOUNT, REGION, binary, clean_environment, eventually, serving
+from support.importing import import_material, until
+from support.node import ACCOUNT, REGION, binary, clean_environment, eventually, serving
 
 PATIENCE_SECONDS = 40
 IN_REGION = f'{{region="{REGION}"}}'

@@ -4,10 +4,10 @@ import importlib
 import threading
 
 import grpc
-from cluster import SETTLE_SECONDS, running
-from node import ACCOUNT, ROOT, eventually
-from protos import PACKAGE, generated, message  # noqa: F401
-from sealing import seal_now
+from support.cluster import SETTLE_SECONDS, running
+from support.node import ACCOUNT, ROOT, eventually
+from support.protos import PACKAGE, generated, message  # noqa: F401
+from support.sealing import seal_now
 
 CONFIG = ROOT / "examples/grpc/service-config.json"
 CALLERS = 2

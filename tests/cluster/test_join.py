@@ -7,12 +7,12 @@ import ssl
 import threading
 
 import pytest
-from certificates import Authority
-from cluster import Member, running
-from node import ACCOUNT, binary, clean_environment, eventually
-from peers import TIMEOUT_SECONDS, context
-from sealing import seals
-from typist import Typist
+from support.certificates import Authority
+from support.cluster import Member, running
+from support.node import ACCOUNT, binary, clean_environment, eventually
+from cluster.peers import TIMEOUT_SECONDS, context
+from support.sealing import seals
+from support.typist import Typist
 
 JOIN_NAME = "join.keystead.internal"
 CHUNK = 64 * 1024

@@ -4,9 +4,9 @@ import json
 import time
 
 import pytest
-from cluster import running
-from expect import refused
-from node import eventually
+from support.cluster import running
+from support.expect import refused
+from support.node import eventually
 
 PATIENCE_SECONDS = 60
 

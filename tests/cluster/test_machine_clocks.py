@@ -5,8 +5,8 @@ import pathlib
 import time
 
 import pytest
-from cluster import running
-from node import eventually
+from support.cluster import running
+from support.node import eventually
 
 DAY = 86_400
 PATIENCE_SECONDS = 60

@@ -7,12 +7,12 @@ import os
 import time
 
 import pytest
-from cluster import running
-from filler import answers, fill, request
-from node import eventually, features
-from protos import PACKAGE, generated
-from snapshots import SNAPSHOT_EVERY, SNAPSHOTS
-from walk_world import encoded
+from support.cluster import running
+from support.filler import answers, fill, request
+from support.node import eventually, features
+from support.protos import PACKAGE, generated
+from cluster.snapshots import SNAPSHOT_EVERY, SNAPSHOTS
+from support.walk_world import encoded
 
 KEYS, MATERIALS = int(os.environ.get("KEYSTEAD_ROTATED", "50")), 25
 # Of the rotations, every sixth happens by itself; the others are asked for.

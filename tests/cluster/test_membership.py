@@ -1,10 +1,10 @@
 """Members come, vote, lead, go, and come back with an empty disk."""
 
 import pytest
-from cluster import Member, running
-from coverage_runs import trail_of
-from node import OTHER_ACCOUNT, eventually
-from sealing import page
+from support.cluster import Member, running
+from audit.coverage_runs import trail_of
+from support.node import OTHER_ACCOUNT, eventually
+from support.sealing import page
 
 PATIENCE_SECONDS = 30
 

@@ -4,10 +4,10 @@ import shutil
 import subprocess
 
 import pytest
-from cluster import running
-from node import binary, clean_environment, eventually
-from peers import context, is_served, said
-from writers import await_more, check_opens, writing
+from support.cluster import running
+from support.node import binary, clean_environment, eventually
+from cluster.peers import context, is_served, said
+from support.writers import await_more, check_opens, writing
 
 PATIENCE_SECONDS = 30
 

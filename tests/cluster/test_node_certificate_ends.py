@@ -9,14 +9,14 @@ import uuid
 
 import grpc
 import pytest
-import regions
-from certificates import Authority
-from cluster import running
+from support import regions
+from support.certificates import Authority
+from support.cluster import running
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from machine_clock import MachineClock, needs_libfaketime
-from node import ACCOUNT, eventually
-from protos import SERVICE, generated  # noqa: F401
+from cluster.machine_clock import MachineClock, needs_libfaketime
+from support.node import ACCOUNT, eventually
+from support.protos import SERVICE, generated  # noqa: F401
 
 pytestmark = [needs_libfaketime, pytest.mark.usefixtures("generated")]
 

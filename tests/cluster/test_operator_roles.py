@@ -4,13 +4,13 @@ import json
 
 import grpc
 import pytest
-import sealing
-from cluster import running
-from node import eventually
-from peers import context, is_served, said
-from protos import generated  # noqa: F401
-from releases import LAST
-from remote_operators import Operator, admin_methods, new_request, records
+from support import sealing
+from support.cluster import running
+from support.node import eventually
+from cluster.peers import context, is_served, said
+from support.protos import generated  # noqa: F401
+from support.releases import LAST
+from support.remote_operators import Operator, admin_methods, new_request, records
 
 # Written from the manual's table, and not from the program's.
 READS = {

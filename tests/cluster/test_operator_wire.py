@@ -9,9 +9,9 @@ import time
 
 import grpc
 import pytest
-from certificates import USES, Authority, Issued
-from node import ACCOUNT, EXPORT, binary, clean_environment
-from peers import HOUR, TIMEOUT_SECONDS, context, is_served, said
+from support.certificates import USES, Authority, Issued
+from support.node import ACCOUNT, EXPORT, binary, clean_environment
+from cluster.peers import HOUR, TIMEOUT_SECONDS, context, is_served, said
 
 SERVICE = "keystead.admin.v1.Admin"
 # `report` also asks what the trail lacks.

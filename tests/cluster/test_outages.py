@@ -7,13 +7,13 @@ import time
 import boto3
 import pytest
 from botocore.exceptions import ClientError
-from cluster import SETTLE_SECONDS, running
-from filler import fill
-from load import Load
-from node import ACCOUNT, REGION, eventually
-from protos import PACKAGE, generated, message
-from service import Service
-from snapshots import SNAPSHOT_EVERY, SNAPSHOTS
+from support.cluster import SETTLE_SECONDS, running
+from support.filler import fill
+from cluster.load import Load
+from support.node import ACCOUNT, REGION, eventually
+from support.protos import PACKAGE, generated, message
+from cluster.service import Service
+from cluster.snapshots import SNAPSHOT_EVERY, SNAPSHOTS
 
 # For so long a request waits for a leader; a node that had none for longer says so at once.
 PATIENCE_SECONDS = 3

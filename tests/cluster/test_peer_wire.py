@@ -5,11 +5,11 @@ import ssl
 
 import grpc
 import pytest
-from certificates import Authority
-from cluster import running
-from node import ACCOUNT
-from peers import ALERT, HOUR, Impostor, Members, context, is_served, said
-from protos import generated
+from support.certificates import Authority
+from support.cluster import running
+from support.node import ACCOUNT
+from cluster.peers import ALERT, HOUR, Impostor, Members, context, is_served, said
+from support.protos import generated
 
 STRANGER = "00000000deadbeef"
 VERSION = b"\x01"

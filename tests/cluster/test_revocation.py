@@ -7,11 +7,11 @@ import time
 import uuid
 
 import pytest
-from cluster import running
-from expect import refused
-from iam_world import allow
-from people import iam_of, new_user
-from sessions import assume, delete_role, keys_of, new_role
+from support.cluster import running
+from support.expect import refused
+from support.iam_world import allow
+from support.people import iam_of, new_user
+from support.sessions import assume, delete_role, keys_of, new_role
 
 # Keys that are disabled one after the other, each that often.
 DISABLED = int(os.environ.get("KEYSTEAD_DISABLED", "100"))

@@ -4,10 +4,10 @@ from then on."""
 import concurrent.futures
 
 import pytest
-from expect import refused
-from iam_world import allow
-from people import new_user
-from services import S3, Refused, Service, put_object, register
+from support.expect import refused
+from support.iam_world import allow
+from support.people import new_user
+from support.services import S3, Refused, Service, put_object, register
 
 # So many calls, each sent to every node so often at once.
 CALLS = 20

@@ -1,8 +1,8 @@
 """Members with slow disks, or far apart, replace a lost leader."""
 
 import pytest
-from election_runs import replace_leader
-from slow_machines import slow_cluster
+from cluster.election_runs import replace_leader
+from support.slow_machines import slow_cluster
 
 
 def test_a_leader_is_elected_on_slow_disks():

@@ -6,8 +6,8 @@ import socket
 import ssl
 
 import pytest
-from cluster import running
-from node import eventually
+from support.cluster import running
+from support.node import eventually
 
 PATIENCE_SECONDS = 60
 WARNING = "too many connections are not authenticated"

@@ -2,8 +2,8 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import running
-from node import eventually
+from support.cluster import running
+from support.node import eventually
 
 UNKNOWN, PATIENCE_SECONDS = 4, 60
 SERVICE = "s3.amazonaws.com"

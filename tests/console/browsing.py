@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import urllib.parse
 
-from node import binary
+from support.node import binary
 from playwright.sync_api import expect
 
 AXE = pathlib.Path(os.environ["KEYSTEAD_AXE"]).read_text()

@@ -5,9 +5,9 @@ import shutil
 import uuid
 
 import pytest
-from browsing import Console, Tab
-from cluster import running
-from people import new_user
+from console.browsing import Console, Tab
+from support.cluster import running
+from support.people import new_user
 from playwright.sync_api import sync_playwright
 
 EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}

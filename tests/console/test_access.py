@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from browsing import HOSTILE
-from node import OTHER_ACCOUNT
-from people import new_user
-from policies import FOREIGN_ROOT, allow, policy, statement
-from sessions import keys_of, new_role, trust
+from console.browsing import HOSTILE
+from support.node import OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import FOREIGN_ROOT, allow, policy, statement
+from support.sessions import keys_of, new_role, trust
 
 
 def allow_if(kms, arn, principal, operator, key, value):

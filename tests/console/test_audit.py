@@ -4,9 +4,9 @@ import csv
 import datetime
 import json
 
-from browsing import HOSTILE
-from people import new_user, unique_name
-from policies import allow
+from console.browsing import HOSTILE
+from support.people import new_user, unique_name
+from support.policies import allow
 
 
 def test_days(tab, kms, arn):

@@ -6,8 +6,8 @@ import re
 import tempfile
 
 import urllib3
-from browsing import Tab
-from node import Node, eventually
+from console.browsing import Tab
+from support.node import Node, eventually
 
 
 @contextlib.contextmanager

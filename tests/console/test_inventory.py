@@ -2,7 +2,7 @@
 
 import json
 
-from policies import policy, statement, text_of
+from support.policies import policy, statement, text_of
 
 
 def test_the_export_is_that_of_the_command(tab, node, kms, arn):

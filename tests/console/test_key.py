@@ -7,11 +7,11 @@ import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import HOSTILE
-from node import OTHER_ACCOUNT, binary
-from people import new_user, unique_name
-from policies import FOREIGN_ROOT, allow, policy, statement
-from sessions import assume, keys_of, new_role, trust
+from console.browsing import HOSTILE
+from support.node import OTHER_ACCOUNT, binary
+from support.people import new_user, unique_name
+from support.policies import FOREIGN_ROOT, allow, policy, statement
+from support.sessions import assume, keys_of, new_role, trust
 
 CONTEXT = {"app": "billing"}
 

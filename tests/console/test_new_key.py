@@ -5,10 +5,10 @@ import os
 import subprocess
 
 import pytest
-from browsing import HOSTILE
-from node import binary
-from people import new_user, unique_name
-from policies import policy, statement
+from console.browsing import HOSTILE
+from support.node import binary
+from support.people import new_user, unique_name
+from support.policies import policy, statement
 
 
 def settings(kms, alias):

@@ -1,8 +1,8 @@
 """What operators see, also when nodes are down."""
 
-from cluster import running
-from importing import import_material, until
-from node import eventually
+from support.cluster import running
+from support.importing import import_material, until
+from support.node import eventually
 
 PATIENCE_SECONDS = 90
 

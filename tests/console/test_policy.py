@@ -5,9 +5,9 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
-from people import new_user
-from policies import policy, statement
-from sessions import assume, keys_of, new_role, trust
+from support.people import new_user
+from support.policies import policy, statement
+from support.sessions import assume, keys_of, new_role, trust
 
 SAVE = "Save the previewed policy"
 

@@ -2,8 +2,8 @@
 
 import json
 
-from people import new_user
-from policies import allow
+from support.people import new_user
+from support.policies import allow
 
 
 def denials(node, user):

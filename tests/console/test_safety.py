@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 import urllib3
-from browsing import Console, Tab
-from node import Node, binary, eventually
+from console.browsing import Console, Tab
+from support.node import Node, binary, eventually
 
 
 @pytest.fixture

@@ -4,11 +4,11 @@ import contextlib
 import json
 
 import urllib3
-from audit_trail import keystead, output
-from browsing import Console, Tab
-from cluster import running
-from node import ACCOUNT
-from people import new_user
+from support.audit_trail import keystead, output
+from console.browsing import Console, Tab
+from support.cluster import running
+from support.node import ACCOUNT
+from support.people import new_user
 
 ALIAS = "alias/kv-mount/shop"
 

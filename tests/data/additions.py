@@ -3,9 +3,9 @@
 import json
 import time
 
-import backends
-from answers import exports, policy, published
-from key_stores import Store, external
+from data import backends
+from data.answers import exports, policy, published
+from support.key_stores import Store, external
 
 MESSAGE = b"written once"
 POWER_USER = "arn:aws:iam::aws:policy/AWSKeyManagementServicePowerUser"

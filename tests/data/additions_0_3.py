@@ -5,9 +5,9 @@ import os
 import random
 import subprocess
 
-from additions import MESSAGE
-from answers import exports, policy
-from oidc import AUDIENCE, SUBJECT, Issuer
+from data.additions import MESSAGE
+from data.answers import exports, policy
+from support.oidc import AUDIENCE, SUBJECT, Issuer
 
 ISSUER = Issuer("https://claims.example.com")
 PASSPHRASE = "the passphrase of the archive"

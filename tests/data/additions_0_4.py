@@ -6,11 +6,11 @@ import json
 import subprocess
 import time
 
-import answers
-from additions import MESSAGE
-from answers import exports, policy
-from node import clean_environment
-from vault_api import Vault, b64, openbao
+from data import answers
+from data.additions import MESSAGE
+from data.answers import exports, policy
+from support.node import clean_environment
+from support.vault_api import Vault, b64, openbao
 
 # The directory to which the node archives its changes.
 ARCHIVE = "archive"

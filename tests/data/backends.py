@@ -3,8 +3,8 @@
 import os
 import subprocess
 
-from key_stores import ENDPOINT
-from xks_proxy import Proxy
+from support.key_stores import ENDPOINT
+from support.xks_proxy import Proxy
 
 MODULE = "/usr/lib/softhsm/libsofthsm2.so"
 CLUSTER, LABEL, PIN = "cluster-archiveaaaa", "archive", "pin-of-the-archive"

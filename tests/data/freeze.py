@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs SoftHSM, `bao`, the packages of tests/conformance/requirements.txt, and that folder and
-tests/transit in PYTHONPATH.
+Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and that folder and
+tests/protocols/transit in PYTHONPATH.
 """
 
 import contextlib
@@ -16,15 +16,15 @@ import tarfile
 import tempfile
 import time
 
-import additions
-import additions_0_3
-import additions_0_4
-import answers
-import identities
-from additions import MESSAGE
-from additions_0_3 import AUDITOR, FILES
-from additions_0_4 import ARCHIVE
-from backends import TOKENS, Backends
+from data import additions
+from data import additions_0_3
+from data import additions_0_4
+from data import answers
+from data import identities
+from data.additions import MESSAGE
+from data.additions_0_3 import AUDITOR, FILES
+from data.additions_0_4 import ARCHIVE
+from data.backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding

@@ -1,7 +1,7 @@
 """Users, roles and sessions, with their rights. The functions take the World of freeze.py."""
 
-from additions import MESSAGE
-from answers import exports, policy
+from data.additions import MESSAGE
+from data.answers import exports, policy
 
 
 def give_rights(world, keys):

@@ -7,9 +7,9 @@ import json
 
 import grpc
 import pytest
-from node import ACCOUNT, serving
-from protos import SERVICE
-from security import last_warning, report, unsafe_uses
+from support.node import ACCOUNT, serving
+from support.protos import SERVICE
+from support.security import last_warning, report, unsafe_uses
 
 SETTINGS = {
     "transit": {"account": ACCOUNT},

@@ -6,9 +6,9 @@ import json
 import re
 
 import pytest
-from iam_world import allow, arn, client, fresh, key_of, new_user, policy, refused
-from node import ACCOUNT, OTHER_ACCOUNT, REGION
-from test_cli_aws import run
+from support.iam_world import allow, arn, client, fresh, key_of, new_user, policy, refused
+from support.node import ACCOUNT, OTHER_ACCOUNT, REGION
+from clients.sdks.test_cli_aws import run
 
 READ = policy(allow("kms:Describe*"))
 WRITE = policy(

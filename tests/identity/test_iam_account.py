@@ -3,11 +3,11 @@
 import time
 
 import pytest
-from expect import refused
-from node import ACCOUNT, OTHER_ACCOUNT, REGION
-from people import new_user, unique_name
-from policies import allow, deny, policy, statement, text_of
-from sessions import trust
+from support.expect import refused
+from support.node import ACCOUNT, OTHER_ACCOUNT, REGION
+from support.people import new_user, unique_name
+from support.policies import allow, deny, policy, statement, text_of
+from support.sessions import trust
 
 POWER_USER = "arn:aws:iam::aws:policy/AWSKeyManagementServicePowerUser"
 ADMINISTRATOR = "arn:aws:iam::aws:policy/AdministratorAccess"

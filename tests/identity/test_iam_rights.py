@@ -4,7 +4,7 @@ import concurrent.futures
 import json
 
 import pytest
-from iam_world import (
+from support.iam_world import (
     allow,
     arn,
     client,
@@ -17,7 +17,7 @@ from iam_world import (
     refused,
     unauthorised,
 )
-from node import ACCOUNT, OTHER_ACCOUNT, serving
+from support.node import ACCOUNT, OTHER_ACCOUNT, serving
 
 
 @pytest.fixture(scope="module")

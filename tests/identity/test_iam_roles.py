@@ -6,7 +6,7 @@ import json
 import re
 
 import pytest
-from iam_world import (
+from support.iam_world import (
     allow,
     arn,
     client,
@@ -18,7 +18,7 @@ from iam_world import (
     refused,
     unauthorised,
 )
-from node import ACCOUNT, OTHER_ACCOUNT, serving
+from support.node import ACCOUNT, OTHER_ACCOUNT, serving
 
 READ = json.dumps(policy(allow("kms:Describe*")))
 ROOT = f"arn:aws:iam::{ACCOUNT}:root"

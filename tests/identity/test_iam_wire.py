@@ -6,7 +6,7 @@ import json
 import botocore.parsers
 import botocore.session
 import pytest
-from node import ROOT
+from support.node import ROOT
 
 REPLIES = json.loads((ROOT / "crates/api/tests/data/iam-replies.json").read_text())
 MODEL = botocore.session.get_session().get_service_model("iam")

@@ -5,8 +5,8 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
-from models import DATA, FILES, described, model, served
-from people import new_user
+from support.models import DATA, FILES, described, model, served
+from support.people import new_user
 
 # Answers that say that there is none of it, and that there cannot be any.
 MISSING, UNSUPPORTED = "NoSuchEntity", "UnsupportedOperation"

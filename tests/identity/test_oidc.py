@@ -14,11 +14,11 @@ import time
 import boto3
 import botocore
 import botocore.config
-import expect
+from support import expect
 import pytest
 from botocore.exceptions import ClientError
-from iam_world import allow, fresh, policy, refused
-from node import (
+from support.iam_world import allow, fresh, policy, refused
+from support.node import (
     ACCOUNT,
     REGION,
     binary,
@@ -27,7 +27,7 @@ from node import (
     new_client,
     serving,
 )
-from oidc import AUDIENCE, SUBJECT, Issuer, Key, Site, b64, keyed, part, publish, signed
+from support.oidc import AUDIENCE, SUBJECT, Issuer, Key, Site, b64, keyed, part, publish, signed
 
 HERE = pathlib.Path(__file__).parent
 ASSUME = "sts:AssumeRoleWithWebIdentity"

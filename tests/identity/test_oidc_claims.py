@@ -5,8 +5,8 @@ import uuid
 
 import pytest
 from botocore.exceptions import ClientError
-from node import serving
-from oidc import Issuer
+from support.node import serving
+from support.oidc import Issuer
 
 ISSUER = Issuer("https://idp.example.com:8443/Staff")
 OFFICERS = ("ForAnyValue:StringEquals", "groups", "officers")

@@ -3,12 +3,12 @@
 import json
 from dataclasses import dataclass
 
-import expect
+from support import expect
 import pytest
-from iam_world import allow, deny, policy, refused
-from node import ACCOUNT, serving
-from oidc import Issuer, Key
-from sessions import ROOT, keys_of, new_role
+from support.iam_world import allow, deny, policy, refused
+from support.node import ACCOUNT, serving
+from support.oidc import Issuer, Key
+from support.sessions import ROOT, keys_of, new_role
 
 KEY = Key("key-1")
 CLIENT = "6cb04018-a3f5-46a7-b995-940c78f5aef3"

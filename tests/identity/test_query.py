@@ -2,9 +2,9 @@
 
 import botocore.awsrequest
 import pytest
-from expect import refused
-from node import ACCOUNT
-from people import new_user
+from support.expect import refused
+from support.node import ACCOUNT
+from support.people import new_user
 
 NAMESPACES = {
     "iam": "https://iam.amazonaws.com/doc/2010-05-08/",

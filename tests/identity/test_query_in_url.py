@@ -11,9 +11,9 @@ import botocore.session
 import pytest
 from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.signers import RequestSigner
-from node import ACCOUNT, REGION
-from people import new_user, unique_name
-from policies import allow
+from support.node import ACCOUNT, REGION
+from support.people import new_user, unique_name
+from support.policies import allow
 
 WHO = {"Action": "GetCallerIdentity", "Version": "2011-06-15"}
 JSON = {"Accept": "application/json"}

@@ -7,16 +7,16 @@ import random
 
 import grpc
 import pytest
-from expect import refused
-from node import ACCOUNT, Node, serving
-from people import delete_user, iam_of, new_user, unique_name
-from policies import ROOT, allow, policy, text_of
-from session_cells import TRUST
-from sessions import Session, assume, delete_role, new_role, session_of, sts_of, trust
-from test_permission_matrix import each_row, said, valid
-from walk_rows import ALONE, ROWS
-from walk_wires import Grpc, Json, generated, wire
-from walk_world import Account
+from support.expect import refused
+from support.node import ACCOUNT, Node, serving
+from support.people import delete_user, iam_of, new_user, unique_name
+from support.policies import ROOT, allow, policy, text_of
+from support.session_cells import TRUST
+from support.sessions import Session, assume, delete_role, new_role, session_of, sts_of, trust
+from access.test_permission_matrix import each_row, said, valid
+from support.walk_rows import ALONE, ROWS
+from support.walk_wires import Grpc, Json, generated, wire
+from support.walk_world import Account
 
 pytestmark = [
     pytest.mark.matrix,

@@ -12,13 +12,13 @@ import boto3
 import botocore.config
 import grpc
 import pytest
-from expect import UUID, refused
-from iam_world import allow, deny, fresh, policy, unauthorised
-from node import ACCOUNT, OTHER_ACCOUNT, Node, serving
-from people import delete_user, iam_of, new_user
-from protos import PACKAGE, generated, message  # noqa: F401 - a fixture
-from sessions import ROOT, assume, delete_role, keys_of, new_role, trust
-from test_walk import audit_line
+from support.expect import UUID, refused
+from support.iam_world import allow, deny, fresh, policy, unauthorised
+from support.node import ACCOUNT, OTHER_ACCOUNT, Node, serving
+from support.people import delete_user, iam_of, new_user
+from support.protos import PACKAGE, generated, message  # noqa: F401 - a fixture
+from support.sessions import ROOT, assume, delete_role, keys_of, new_role, trust
+from api.test_walk import audit_line
 
 
 def test_caller_identity(node):

@@ -14,11 +14,11 @@ import botocore.serialize
 import botocore.session
 import pytest
 from botocore.exceptions import ClientError
-from iam_world import allow, deny, policy, refused
-from node import ACCOUNT, serving
-from oidc import AUDIENCE, Issuer, b64, part
-from people import new_user
-from sessions import ROOT, keys_of, new_role
+from support.iam_world import allow, deny, policy, refused
+from support.node import ACCOUNT, serving
+from support.oidc import AUDIENCE, Issuer, b64, part
+from support.people import new_user
+from support.sessions import ROOT, keys_of, new_role
 
 MODEL = botocore.session.get_session().get_service_model("sts")
 ISSUER = Issuer("https://idp.example.com")

@@ -7,10 +7,10 @@ import urllib.parse
 
 import grpc
 import pytest
-from certificates import Authority
-from node import Server, binary
-from security import STRICT, last_warning, unsafe_uses
-from sessions import keys_of
+from support.certificates import Authority
+from support.node import Server, binary
+from support.security import STRICT, last_warning, unsafe_uses
+from support.sessions import keys_of
 
 KIND = "token_without_proof"
 

@@ -6,15 +6,15 @@ import json
 import random
 
 import pytest
-from node import ACCOUNT, serving
-from policies import policy
-from sessions import Session, assume, session_of, sts_of
-from test_oidc import ROOT, World
-from test_permission_matrix import said, valid
-from test_session_ends import EXPIRED, INVALID, PARTS
-from walk_rows import ALONE
-from walk_wires import Json
-from walk_world import Account
+from support.node import ACCOUNT, serving
+from support.policies import policy
+from support.sessions import Session, assume, session_of, sts_of
+from identity.test_oidc import ROOT, World
+from access.test_permission_matrix import said, valid
+from identity.test_session_ends import EXPIRED, INVALID, PARTS
+from support.walk_rows import ALONE
+from support.walk_wires import Json
+from support.walk_world import Account
 
 QUARTER = {"DurationSeconds": 900}
 

@@ -10,9 +10,9 @@ import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
-from key_stores import decrypt, encrypt
-from node import ACCOUNT, OTHER_ACCOUNT, Node
-from test_story_hsm_store import (
+from support.key_stores import decrypt, encrypt
+from support.node import ACCOUNT, OTHER_ACCOUNT, Node
+from key_stores.test_story_hsm_store import (
     ENTRY,
     MAIN,
     MODULE,

@@ -5,11 +5,11 @@ import selectors
 import threading
 
 import pytest
-from expect import refused, refused_saying
-from key_stores import CLOSED, HASTY, MISNAMED, Store, decrypt, encrypt, external
-from node import serving
-from proxy_faults import check_failure, failing_calls
-from xks_proxy import ANY_CALL, Cut, as_json, fleet, replace, response
+from support.expect import refused, refused_saying
+from support.key_stores import CLOSED, HASTY, MISNAMED, Store, decrypt, encrypt, external
+from support.node import serving
+from support.proxy_faults import check_failure, failing_calls
+from support.xks_proxy import ANY_CALL, Cut, as_json, fleet, replace, response
 
 FAULTS = {name: fault for name, (fault, _) in ANY_CALL.items()}
 UNREACHABLE = "XksProxyUriUnreachableException"

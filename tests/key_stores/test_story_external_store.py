@@ -6,8 +6,8 @@ import threading
 import uuid
 
 import pytest
-from expect import EMPTY, pages, refused, refused_saying
-from key_stores import (
+from support.expect import EMPTY, pages, refused, refused_saying
+from support.key_stores import (
     ENDPOINT,
     FIRST,
     HASTY,
@@ -19,8 +19,8 @@ from key_stores import (
     encrypt,
     external,
 )
-from node import ACCOUNT, OTHER_ACCOUNT
-from test_walk import audit_line
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from api.test_walk import audit_line
 
 WRONG_STATE = "CustomKeyStoreInvalidStateException"
 VPC = {"XksProxyConnectivity": "VPC_ENDPOINT_SERVICE", "XksProxyVpcEndpointServiceName": SERVICE}

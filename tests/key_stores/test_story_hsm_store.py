@@ -12,10 +12,10 @@ import uuid
 
 import pytest
 from botocore.exceptions import ClientError
-from expect import refused, refused_saying
-from key_stores import Store, decrypt, encrypt
-from node import ACCOUNT, OTHER_ACCOUNT, Node, Server, eventually, serving
-from policies import policy, statement, text_of
+from support.expect import refused, refused_saying
+from support.key_stores import Store, decrypt, encrypt
+from support.node import ACCOUNT, OTHER_ACCOUNT, Node, Server, eventually, serving
+from support.policies import policy, statement, text_of
 
 MODULE = "/usr/lib/softhsm/libsofthsm2.so"
 PIN, ANCHOR = "the-right-pin", "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"

@@ -5,8 +5,8 @@ import pathlib
 import subprocess
 
 import pytest
-from machine import DOMAIN, NETWORK, Machine
-from pages import ROOT, blocks, not_run
+from manual.machine import DOMAIN, NETWORK, Machine
+from support.pages import ROOT, blocks, not_run
 
 PROGRAM = pathlib.Path(os.environ["KEYSTEAD_BIN"])
 SECRETS = ("/etc/keystead/seal.key", "/etc/keystead/join.secret")

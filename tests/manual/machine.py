@@ -2,7 +2,7 @@
 
 Each has a name, an address, processes and files of its own: a network namespace on a bridge, and an
 overlay over this machine's files that goes when the machine does. Needs root in a network namespace
-of its own, as `in_own_network` of scripts/lib.sh makes one.
+of its own, as `in_own_network` of scripts/lib/common.sh makes one.
 """
 
 import os

@@ -8,8 +8,8 @@ import abc
 import json
 import re
 
-from machine import eventually
-from pages import blocks
+from manual.machine import eventually
+from support.pages import blocks
 
 PRODUCTION = "docs/start/production.md"
 KIT = "docs/start/recovery-kit.md"

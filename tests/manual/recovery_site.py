@@ -3,10 +3,10 @@
 import re
 
 import pytest
-from machine import eventually
-from pages import blocks
-from prepared_site import NODES
-from test_production import SERVICE, Namespaces
+from manual.machine import eventually
+from support.pages import blocks
+from manual.prepared_site import NODES
+from manual.test_production import SERVICE, Namespaces
 
 DATA = "/var/lib/keystead"
 # The machines have neither systemd nor sudo. The node holds the lock for as long as it runs.

@@ -4,9 +4,9 @@ import json
 import re
 
 import pytest
-from conftest import certificate
-from machine import eventually
-from pages import shown
+from manual.conftest import certificate
+from manual.machine import eventually
+from support.pages import shown
 
 ACCESS = "docs/access/access.md"
 LEAK = "docs/recover/leaked-credential.md"

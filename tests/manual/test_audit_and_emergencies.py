@@ -5,8 +5,8 @@ import re
 import textwrap
 
 import pytest
-from machine import eventually
-from pages import shown
+from manual.machine import eventually
+from support.pages import shown
 
 PASSPHRASE = "open sesame, please"
 READY = "curl --silent http://127.0.0.1:9472/readyz || true"

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from machine import eventually
+from manual.machine import eventually
 
 KEPT = 2
 BACKUPS = """

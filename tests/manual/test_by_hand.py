@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from conftest import SECRETS, SERVERS, certificate
-from machine import eventually
+from manual.conftest import SECRETS, SERVERS, certificate
+from manual.machine import eventually
 
 PAGE, FOLDER = "docs/start/by-hand.md", "/etc/keystead"
 PASSPHRASE = "open sesame, please"

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from machine import eventually
+from manual.machine import eventually
 
 PAGE = "docs/access/console.md"
 

@@ -1,8 +1,8 @@
 """Every command of the README and the manual runs here, or stands in not-run.md with its reason."""
 
 import pytest
-from conftest import COLLECTED
-from pages import CLIENT_PAGES, KUBERNETES_PAGES, PAGES, blocks, first_line, not_run
+from manual.conftest import COLLECTED
+from support.pages import CLIENT_PAGES, KUBERNETES_PAGES, PAGES, blocks, first_line, not_run
 
 
 def test_every_command_runs():

@@ -3,7 +3,7 @@
 import pathlib
 
 import pytest
-from machine import eventually
+from manual.machine import eventually
 
 SUITE = pathlib.Path(__file__).with_name("moto_suite.py").read_text()
 SERVERS = {

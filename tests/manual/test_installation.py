@@ -4,9 +4,9 @@ import json
 import re
 
 import pytest
-from conftest import PROGRAM
-from machine import eventually
-from pages import ROOT
+from manual.conftest import PROGRAM
+from manual.machine import eventually
+from support.pages import ROOT
 
 PAGE = "docs/start/installation.md"
 

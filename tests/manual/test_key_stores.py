@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from conftest import certificate
-from machine import eventually
+from manual.conftest import certificate
+from manual.machine import eventually
 
 STORES, XKS = "docs/use/key-stores.md", "docs/use/xks.md"
 HSM, PROXY = "Keys in an HSM", "Keys behind an XKS proxy"

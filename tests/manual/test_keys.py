@@ -4,7 +4,7 @@ import json
 import re
 
 import pytest
-from pages import shown
+from support.pages import shown
 
 ACCOUNT, OTHER = "000000000000", "111122223333"
 # What is another value on every node.

@@ -4,8 +4,8 @@ that of both transit engines."""
 import json
 
 import pytest
-from machine import eventually
-from pages import blocks
+from manual.machine import eventually
+from support.pages import blocks
 
 PAGE = "docs/start/moving.md"
 ACCOUNT = "123456789012"

@@ -1,16 +1,16 @@
 """A prepared cluster, from its first command to a clean report, and the tasks of its recovery kit.
 
-moto stands for S3. These machines have no systemd: tests/packages/three_machines.py has that.
+moto stands for S3. These machines have no systemd: tests/deploy/packages/three_machines.py has that.
 """
 
 import json
 import re
 
 import pytest
-from conftest import PROGRAM, certificate
-from machine import eventually
-from pages import ROOT, blocks
-from prepared_site import KIT, NODES, PRODUCTION, Site, commands
+from manual.conftest import PROGRAM, certificate
+from manual.machine import eventually
+from support.pages import ROOT, blocks
+from manual.prepared_site import KIT, NODES, PRODUCTION, Site, commands
 
 OPERATORS = "docs/operate/operators.md"
 INVENTORY = "docs/audit/inventory.md"

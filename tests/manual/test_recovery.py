@@ -1,7 +1,7 @@
 """Disks that were lost."""
 
 import pytest
-from machine import eventually
+from manual.machine import eventually
 
 PAGE = "docs/recover/archive-restore.md"
 DATA = "/var/lib/keystead"

@@ -4,10 +4,10 @@ import os
 import re
 
 import pytest
-from conftest import PROGRAM
-from prepared_site import NODES
-from recovery_site import DATA, RecoverySite, assert_shown, follows
-from test_production import S3
+from manual.conftest import PROGRAM
+from manual.prepared_site import NODES
+from manual.recovery_site import DATA, RecoverySite, assert_shown, follows
+from manual.test_production import S3
 
 pytestmark = pytest.mark.slow
 

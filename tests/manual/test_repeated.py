@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from pages import PAGES, blocks
+from support.pages import PAGES, blocks
 
 # Files that nothing can make again.
 SECRETS = ("seal.key", "join.secret", "ca.key", "material.key", "init.json")

@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from conftest import certificate
-from machine import eventually
+from manual.conftest import certificate
+from manual.machine import eventually
 
 
 @pytest.mark.runs("docs/operate/members.md", "Upgrade")

@@ -4,7 +4,7 @@ import json
 
 import jwt
 import pytest
-from machine import eventually
+from manual.machine import eventually
 
 KUBERNETES, SUITES, JWKS = "docs/use/kubernetes.md", "docs/use/test-suites.md", "docs/use/jwks.md"
 MEASURING = "docs/operate/measuring.md"

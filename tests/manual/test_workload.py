@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from oidc import Issuer
+from support.oidc import Issuer
 
 PAGE = "docs/access/identity-providers.md"
 

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 import yaml
-from node import ROOT
+from support.node import ROOT
 
 FILE = ROOT / "deploy/monitoring/alerts.yaml"
 RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule in group["rules"]]

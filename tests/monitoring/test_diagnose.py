@@ -5,7 +5,7 @@ import json
 import signal
 
 import pytest
-from node import REGION, Server, serving
+from support.node import REGION, Server, serving
 
 CANARY = "s3cr3t-pasted-by-mistake"
 

@@ -9,7 +9,7 @@ import time
 import pytest
 import trustme
 from google.rpc.status_pb2 import Status
-from node import REGION, Server, eventually, serving
+from support.node import REGION, Server, eventually, serving
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceRequest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceRequest,

@@ -6,8 +6,8 @@ import subprocess
 import uuid
 
 import pytest
-from certificates import Authority
-from node import Server, binary, clean_environment
+from support.certificates import Authority
+from support.node import Server, binary, clean_environment
 
 ISSUED = Authority("pasted").issue(dns=["localhost"])
 KEY = ISSUED.key.decode()

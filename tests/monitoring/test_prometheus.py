@@ -8,8 +8,8 @@ import subprocess
 import pytest
 import urllib3
 import yaml
-from cluster import running
-from node import ROOT, eventually
+from support.cluster import running
+from support.node import ROOT, eventually
 
 FOLDER = ROOT / "deploy/monitoring"
 PANELS = json.loads((FOLDER / "dashboard.json").read_text())["panels"]

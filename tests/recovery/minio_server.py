@@ -8,9 +8,9 @@ import subprocess
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-from certificates import Authority
-from node import clean_environment, eventually
-from object_store import BUCKET, LOCK
+from support.certificates import Authority
+from support.node import clean_environment, eventually
+from support.object_store import BUCKET, LOCK
 
 HOST = "127.0.0.1"
 

@@ -11,14 +11,14 @@ import sys
 import threading
 import time
 
-from cluster import running
-from node import Server, eventually
-from test_damage import damaged
-from test_drill import keys_in
-from test_recovery import Recovered
-from test_setback import TOLD_SECONDS, assert_found_out
-from test_succession import ROTATION_SECONDS, kill_in_rotation, replaced
-from writers import await_more, check_opens, writing
+from support.cluster import running
+from support.node import Server, eventually
+from recovery.test_damage import damaged
+from recovery.test_drill import keys_in
+from recovery.test_recovery import Recovered
+from recovery.test_setback import TOLD_SECONDS, assert_found_out
+from seals.test_succession import ROTATION_SECONDS, kill_in_rotation, replaced
+from support.writers import await_more, check_opens, writing
 
 WITHIN = 60
 CALLERS = 8

@@ -2,8 +2,8 @@
 
 import json
 
-from cluster import running
-from sealing import add, seal_file, seals, tell
+from support.cluster import running
+from support.sealing import add, seal_file, seals, tell
 
 PASSPHRASE = "correct horse battery staple on a hill"
 PUBLISHING_ALIAS = "alias/well-known/jwks/first"

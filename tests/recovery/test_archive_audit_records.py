@@ -3,7 +3,7 @@
 import json
 import time
 
-from archive_sites import (
+from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
     await_archived,
@@ -12,10 +12,10 @@ from archive_sites import (
     restore,
     settings,
 )
-from audit_trail import exported_with_gaps
-from bucket import Handler, bucket
-from cluster import running
-from node import eventually
+from support.audit_trail import exported_with_gaps
+from support.bucket import Handler, bucket
+from support.cluster import running
+from support.node import eventually
 
 
 def assert_record_is_restored(cluster, place, operation):

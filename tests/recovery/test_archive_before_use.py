@@ -6,8 +6,8 @@ import os
 from datetime import UTC, datetime, timedelta
 
 import pytest
-import regions
-from archive_sites import (
+from support import regions
+from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
     await_archived,
@@ -21,10 +21,10 @@ from archive_sites import (
     settings,
 )
 from botocore.exceptions import ClientError
-from bucket import NAME, bucket
-from importing import import_material, make_material, new_external_key
-from node import eventually, features
-from sealing import away
+from support.bucket import NAME, bucket
+from support.importing import import_material, make_material, new_external_key
+from support.node import eventually, features
+from support.sealing import away
 
 LATER = timedelta(days=91)
 

@@ -5,7 +5,7 @@ import shutil
 import time
 
 import pytest
-from archive_sites import (
+from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
     await_archived,
@@ -17,10 +17,10 @@ from archive_sites import (
     restore,
     segments,
 )
-from audit_trail import exported_with_gaps
-from expect import refused
-from node import eventually
-from sealing import PASSPHRASE, add, seal_file, tell
+from support.audit_trail import exported_with_gaps
+from support.expect import refused
+from support.node import eventually
+from support.sealing import PASSPHRASE, add, seal_file, tell
 
 
 @pytest.fixture

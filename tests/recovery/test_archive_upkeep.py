@@ -4,7 +4,7 @@ import json
 import shutil
 
 import pytest
-from archive_sites import (
+from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
     await_archived,
@@ -19,10 +19,10 @@ from archive_sites import (
     segments,
     until,
 )
-from expect import refused
-from importing import import_material, make_material, new_external_key
-from node import Server, eventually
-from sealing import NO_FILE, PASSPHRASE, add, away, page, seals, start_sealed, unseal
+from support.expect import refused
+from support.importing import import_material, make_material, new_external_key
+from support.node import Server, eventually
+from support.sealing import NO_FILE, PASSPHRASE, add, away, page, seals, start_sealed, unseal
 
 
 def copy_disks(cluster):

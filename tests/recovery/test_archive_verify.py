@@ -2,8 +2,8 @@
 
 import json
 
-from archive_sites import archiving, await_archived, new_key, segments
-from sealing import PASSPHRASE, add, tell
+from support.archive_sites import archiving, await_archived, new_key, segments
+from support.sealing import PASSPHRASE, add, tell
 
 
 def report(node, *command):

@@ -5,8 +5,8 @@ import socket
 from uuid import uuid4
 
 import pytest
-from bucket import NAME, bucket
-from node import REGION, Server, eventually, serving
+from support.bucket import NAME, bucket
+from support.node import REGION, Server, eventually, serving
 
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "storage", "AWS_SECRET_ACCESS_KEY": "storage"}
 

@@ -7,10 +7,10 @@ import shutil
 import tomllib
 
 import pytest
-from archives import unpack
-from bucket import NAME, bucket
-from cluster import running
-from node import ACCOUNT, ROOT, Server, eventually
+from support.archives import unpack
+from support.bucket import NAME, bucket
+from support.cluster import running
+from support.node import ACCOUNT, ROOT, Server, eventually
 
 PATIENCE_SECONDS = 90
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "storage", "AWS_SECRET_ACCESS_KEY": "storage"}

@@ -4,10 +4,10 @@ import json
 import os
 
 import pytest
-from cluster import running
-from importing import import_material, make_material, new_external_key
-from node import eventually
-from sealing import away, seal_file
+from support.cluster import running
+from support.importing import import_material, make_material, new_external_key
+from support.node import eventually
+from support.sealing import away, seal_file
 
 PATIENCE_SECONDS = 60
 KEPT = 2

@@ -2,8 +2,8 @@
 
 import shutil
 
-from cluster import Member, running
-from node import eventually
+from support.cluster import Member, running
+from support.node import eventually
 
 PATIENCE_SECONDS = 60
 REFUSED = "runs on a copy of the data directory"

@@ -3,9 +3,9 @@
 import os
 import random
 
-from cluster import running
-from node import START_SECONDS, eventually
-from writers import check_opens, writing
+from support.cluster import running
+from support.node import START_SECONDS, eventually
+from support.writers import check_opens, writing
 
 ROUNDS = 2
 PAUSE_SECONDS = 0.1

@@ -1,8 +1,8 @@
 """`keystead diagnose` leads the last member to the runbook for a lost majority."""
 
 import pytest
-from cluster import running
-from node import eventually
+from support.cluster import running
+from support.node import eventually
 
 PATIENCE_SECONDS = 40
 

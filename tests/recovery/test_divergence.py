@@ -9,15 +9,15 @@ import types
 
 import grpc
 import pytest
-from balancer import Balancer
-from cluster import running
-from node import eventually, harness
-from releases import FIRST, SECOND
-from sealing import unformed
-from test_mixed import GUEST, USER, code, credentials, key_policy, upgrade
-from test_upgrade import INSTALLED, lose_material
-from test_upgrade import SETTINGS as PURGES_SOON
-from upgrade_runs import Load
+from support.balancer import Balancer
+from support.cluster import running
+from support.node import eventually, harness
+from support.releases import FIRST, SECOND
+from support.sealing import unformed
+from upgrades.test_mixed import GUEST, USER, code, credentials, key_policy, upgrade
+from upgrades.test_upgrade import INSTALLED, lose_material
+from upgrades.test_upgrade import SETTINGS as PURGES_SOON
+from upgrades.upgrade_runs import Load
 
 # The promise is a minute.
 WITHIN = 60

@@ -8,11 +8,11 @@ import re
 import shutil
 
 import pytest
-from cluster import running
-from node import binary, clean_environment
-from sealing import add, seal_file, unformed
-from typist import Typist
-from writers import check_opens, writing
+from support.cluster import running
+from support.node import binary, clean_environment
+from support.sealing import add, seal_file, unformed
+from support.typist import Typist
+from support.writers import check_opens, writing
 
 DOCUMENT = pathlib.Path(__file__).parents[2] / "docs/recover/archive-restore.md"
 HEADING = "## Restore a backup"

@@ -6,8 +6,8 @@ import shutil
 import socket
 
 import pytest
-from node import REGION, eventually
-from sealing import unformed
+from support.node import REGION, eventually
+from support.sealing import unformed
 
 PATIENCE_SECONDS = 60
 REFUSED = "refusing to create an empty cluster"

@@ -6,9 +6,9 @@ import time
 from functools import partial
 
 import pytest
-from cluster import Member, running
-from expect import refused
-from node import START_SECONDS, eventually
+from support.cluster import Member, running
+from support.expect import refused
+from support.node import START_SECONDS, eventually
 
 PATIENCE_SECONDS = 30
 # The leader tells all members once a second what each has acknowledged.

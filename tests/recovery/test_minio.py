@@ -5,12 +5,12 @@ import gzip
 import os
 
 import pytest
-from archive_sites import await_archived, encrypt, lose_site, new_key, opens, settings
-from certificates import Authority
-from cluster import running
-from minio_server import minio
-from node import eventually
-from object_store import BUCKET
+from support.archive_sites import await_archived, encrypt, lose_site, new_key, opens, settings
+from support.certificates import Authority
+from support.cluster import running
+from recovery.minio_server import minio
+from support.node import eventually
+from support.object_store import BUCKET
 
 KEYS_PER_PAGE = 1000
 IS_LONG_RUN = "KEYSTEAD_SITE_LOSSES" in os.environ

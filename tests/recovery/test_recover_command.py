@@ -5,7 +5,7 @@ import re
 import shutil
 
 import pytest
-from archive_sites import (
+from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
     await_archived,
@@ -17,10 +17,10 @@ from archive_sites import (
     segments,
     until,
 )
-from cluster import running
-from expect import refused
-from node import ACCOUNT, eventually
-from sealing import seal_now
+from support.cluster import running
+from support.expect import refused
+from support.node import ACCOUNT, eventually
+from support.sealing import seal_now
 
 
 class Changes:

@@ -5,13 +5,13 @@ import shutil
 import time
 
 import pytest
-from cluster import running
-from expect import refused
-from importing import import_material, make_material, new_external_key
-from node import ACCOUNT, OTHER_REGION, REGION, Server, eventually
-from people import new_user
-from policies import allow, policy, statement, text_of
-from sealing import (
+from support.cluster import running
+from support.expect import refused
+from support.importing import import_material, make_material, new_external_key
+from support.node import ACCOUNT, OTHER_REGION, REGION, Server, eventually
+from support.people import new_user
+from support.policies import allow, policy, statement, text_of
+from support.sealing import (
     NO_FILE,
     PASSPHRASE,
     add,
@@ -23,8 +23,8 @@ from sealing import (
     unformed,
     unseal,
 )
-from sessions import keys_of
-from writers import await_more, check_opens, writing
+from support.sessions import keys_of
+from support.writers import await_more, check_opens, writing
 
 # It is in every name that the backup must not tell.
 NAME = "Wolpertinger"

@@ -4,8 +4,8 @@ import shutil
 import time
 
 import pytest
-from cluster import running
-from node import START_SECONDS, eventually
+from support.cluster import running
+from support.node import START_SECONDS, eventually
 
 PATIENCE_SECONDS = 30
 # The leader tells once a second what was acknowledged.

@@ -14,10 +14,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from archive_sites import await_archived, encrypt, lose_site, new_key, opens, restore, until
+from support.archive_sites import await_archived, encrypt, lose_site, new_key, opens, restore, until
 from botocore.exceptions import BotoCoreError, ClientError
-from node import eventually
-from object_store import BUCKET, archiving, await_writable, seaweed, versions
+from support.node import eventually
+from support.object_store import BUCKET, archiving, await_writable, seaweed, versions
 
 RUNS = os.environ.get("KEYSTEAD_SITE_LOSSES")
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))

@@ -17,9 +17,9 @@ import time
 
 import botocore.config
 import botocore.exceptions
-from link import Links
-from node import OTHER_REGION, REGION, eventually
-from regions import (
+from support.link import Links
+from support.node import OTHER_REGION, REGION, eventually
+from support.regions import (
     await_agreement,
     client,
     connected,

@@ -5,10 +5,10 @@ import itertools
 import os
 
 import pytest
-from expect import refused
-from link import Links
-from node import OTHER_REGION, eventually
-from regions import await_agreement, await_state, connected, primaries, replicated, status
+from support.expect import refused
+from support.link import Links
+from support.node import OTHER_REGION, eventually
+from support.regions import await_agreement, await_state, connected, primaries, replicated, status
 
 # What changes while the link is cut.
 MUTATIONS = int(os.environ.get("KEYSTEAD_CUT_MUTATIONS", "600"))

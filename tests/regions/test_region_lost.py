@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from expect import refused
-from link import Links
-from node import OTHER_REGION, REGION, eventually
-from people import new_user
-from policies import policy, statement, text_of
-from regions import (
+from support.expect import refused
+from support.link import Links
+from support.node import OTHER_REGION, REGION, eventually
+from support.people import new_user
+from support.policies import policy, statement, text_of
+from support.regions import (
     add,
     await_agreement,
     connected,

@@ -6,10 +6,10 @@ import subprocess
 import uuid
 
 import pytest
-from link import Links
-from node import OTHER_REGION
-from regions import await_agreement, connected, replicated
-from tls_recording import opened, read_keys
+from support.link import Links
+from support.node import OTHER_REGION
+from support.regions import await_agreement, connected, replicated
+from support.tls_recording import opened, read_keys
 
 HARNESS = os.environ.get("KEYSTEAD_HARNESS")
 

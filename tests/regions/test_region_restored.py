@@ -3,8 +3,8 @@
 import random
 
 import pytest
-from node import OTHER_REGION, REGION
-from region_runs import change, pair, primaries, replicated, shared, stale_uses
+from support.node import OTHER_REGION, REGION
+from regions.region_runs import change, pair, primaries, replicated, shared, stale_uses
 
 CHANGES = 5
 

@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from node import OTHER_REGION, eventually
-from regions import add, await_state, client, connected, described, remove, replicated, status
+from support.node import OTHER_REGION, eventually
+from support.regions import add, await_state, client, connected, described, remove, replicated, status
 
 WITHIN = 60
 

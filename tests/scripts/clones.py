@@ -16,9 +16,9 @@ COPIED = [
     "crates/keystead/commit",
     "rust-toolchain.toml",
     "tests/allowed-skips.txt",
-    "tests/cluster/releases.py",
-    "tests/conformance/share.py",
-    "tests/conformance/temporary.py",
+    "tests/support/releases.py",
+    "tests/support/plugins/sample.py",
+    "tests/support/plugins/temporary.py",
 ]
 PYTEST = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
 
@@ -63,7 +63,7 @@ class Clone:
         (self.bin / name).chmod(0o755)
 
     def lacks(self, *programs):
-        with (self.root / "scripts/system.sh").open("a") as file:
+        with (self.root / "scripts/lib/system.sh").open("a") as file:
             file.write(f'have() {{ [[ " {" ".join(programs)} " != *" $1 "* ]]; }}\n')
 
     def run(self, *command, **variables):

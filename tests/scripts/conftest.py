@@ -1,7 +1,7 @@
 """What the tests of the scripts share."""
 
 import pytest
-from clones import Clone
+from scripts.clones import Clone
 
 
 @pytest.fixture

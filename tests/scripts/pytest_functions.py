@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-# In tests/clients, `large` marks the slow tests.
+ROOT = Path(__file__).resolve().parents[2]
+# In tests/clients/recipes, `large` marks the slow tests.
 SLOW = re.compile(r"\bmark\.(slow|large)\b")
 
 

@@ -5,7 +5,7 @@ import os
 import re
 
 import pytest
-from clones import ROOT, parts_of
+from scripts.clones import ROOT, parts_of
 
 PARTS = sorted(os.listdir(ROOT / "scripts/parts"))
 

@@ -4,10 +4,10 @@ import re
 from pathlib import Path
 
 import pytest
-from pytest_functions import ROOT, functions_of
+from scripts.pytest_functions import ROOT, functions_of
 
 NAMED = re.compile(r"`((?:crates|tests|scripts|fuzz)/[^`:\s]+)(?:::(\w+))?`")
-ONLY_IN_LONG_CHECKS = ("scripts/long", "fuzz/", "tests/fips/")
+ONLY_IN_LONG_CHECKS = ("scripts/long", "fuzz/", "tests/long/fips/")
 
 
 def rows(text):
@@ -50,9 +50,9 @@ def test_each_threat_names_a_test_that_always_runs():
 @pytest.mark.parametrize(
     ("path", "name"),
     [
-        ("tests/helm/test_losses.py", ""),
-        ("tests/cluster/test_drill.py", "test_by_the_book"),
-        ("tests/cluster/test_root.py", "test_that_does_not_exist"),
+        ("tests/deploy/helm/test_losses.py", ""),
+        ("tests/recovery/test_drill.py", "test_by_the_book"),
+        ("tests/seals/test_root.py", "test_that_does_not_exist"),
     ],
 )
 def test_a_slow_or_absent_test_does_not_count(path, name):

@@ -1,4 +1,4 @@
-"""`scripts/record-figure` keeps only figures of one committed release build on its page."""
+"""`bench/record-figure` keeps only figures of one committed release build on its page."""
 
 import re
 import shutil
@@ -34,7 +34,7 @@ class Clone:
         self.folder, self.page = folder, folder / PAGE
         self.write(PAGE, ROWS)
         self.write("Cargo.toml", "")
-        shutil.copy(ROOT / "scripts/record-figure", self.write("scripts/record-figure", ""))
+        shutil.copy(ROOT / "bench/record-figure", self.write("bench/record-figure", ""))
         git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.com"]
         for words in "init -q", "add .", "commit -q --no-gpg-sign -m a", "rev-parse HEAD":
             printed = subprocess.check_output([*git, *words.split()], cwd=folder, text=True)
@@ -52,7 +52,7 @@ class Clone:
         self.write(name, f"#!/bin/sh\necho '{name} 1.0.0 (commit {commit})'\n").chmod(0o755)
 
     def record(self, *arguments, program="release/keystead"):
-        command = ["scripts/record-figure", "--program", program, "--released", "old", *arguments]
+        command = ["bench/record-figure", "--program", program, "--released", "old", *arguments]
         return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
 
     def refuses(self, status, reason, *arguments, **options):

@@ -6,7 +6,7 @@ import shlex
 import shutil
 
 import pytest
-from clones import PYTEST, ROOT, parts_of
+from scripts.clones import PYTEST, ROOT, parts_of
 
 SKIPPING = """
 import pytest
@@ -152,8 +152,8 @@ def test_ci_fails_if_no_part_runs_a_function_that_is_not_slow(clone):
 
 
 def test_ci_does_not_miss_the_functions_of_a_skipped_part(clone):
-    (clone.root / "tests/helm").mkdir()
-    (clone.root / "tests/helm/test_shared.py").write_text(SHARED)
+    (clone.root / "tests/deploy/helm").mkdir()
+    (clone.root / "tests/deploy/helm/test_shared.py").write_text(SHARED)
     clone.part("helm", "skipped a measurement; exit 3")
     done = clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
     assert done.returncode == 0, done.stdout

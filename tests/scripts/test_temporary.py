@@ -2,7 +2,7 @@
 
 import shutil
 
-from clones import PYTEST, ROOT
+from scripts.clones import PYTEST, ROOT
 
 WRITING = """
 import pytest

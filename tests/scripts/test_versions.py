@@ -35,7 +35,7 @@ ASCENDING = [
         ("testcontainers/python/pyproject.toml", r'\nversion = "(.*)"', str(Version(VERSION))),
         ("testcontainers/java/pom.xml", POM, MAVEN),
         ("examples/testcontainers/java/pom.xml", POM, MAVEN),
-        ("tests/testcontainers/java/pom.xml", POM, MAVEN),
+        ("tests/deploy/testcontainers/java/pom.xml", POM, MAVEN),
         ("docs/use/testcontainers.md", r"keystead-testcontainers:([^`]*)", MAVEN),
     ],
 )

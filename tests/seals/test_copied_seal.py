@@ -3,8 +3,8 @@
 import secrets
 
 import pytest
-from node import eventually
-from sealing import initialise, unformed
+from support.node import eventually
+from support.sealing import initialise, unformed
 
 PATIENCE_SECONDS = 30
 

@@ -1,6 +1,6 @@
 """systemd 254 and later give a service its credentials with the mode 0440."""
 
-from node import Server
+from support.node import Server
 
 
 def test_only_a_credential_of_systemd_may_be_readable_by_its_group(tmp_path):

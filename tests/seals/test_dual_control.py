@@ -4,12 +4,12 @@ import json
 import time
 
 import pytest
-import sealing
-from cluster import running
-from node import ACCOUNT, EXPORT, eventually
-from policies import policy, text_of
-from releases import LAST
-from remote_operators import Operator, records
+from support import sealing
+from support.cluster import running
+from support.node import ACCOUNT, EXPORT, eventually
+from support.policies import policy, text_of
+from support.releases import LAST
+from support.remote_operators import Operator, records
 
 NAMES = ("alice", "bob", "carol")
 HOLDERS = "--holders", ",".join(NAMES)

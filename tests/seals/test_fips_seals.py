@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from node import eventually
-from releases import SECOND
-from sealing import (
+from support.node import eventually
+from support.releases import SECOND
+from support.sealing import (
     NO_FILE,
     PASSPHRASE,
     add,

@@ -10,9 +10,9 @@ import shutil
 import subprocess
 
 import pytest
-from cluster import running
-from node import ACCOUNT, OTHER_REGION
-from sealing import (
+from support.cluster import running
+from support.node import ACCOUNT, OTHER_REGION
+from support.sealing import (
     PASSPHRASE,
     add,
     away,

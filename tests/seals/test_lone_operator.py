@@ -13,14 +13,14 @@ import re
 import botocore.exceptions
 import grpc
 import pytest
-import sealing
+from support import sealing
 from google.protobuf import text_format
 from google.protobuf.empty_pb2 import Empty
-from node import ACCOUNT
-from policies import policy, statement, text_of
-from protos import generated  # noqa: F401
-from releases import LAST
-from remote_operators import REQUEST_ID, Operator, admin_methods, new_request
+from support.node import ACCOUNT
+from support.policies import policy, statement, text_of
+from support.protos import generated  # noqa: F401
+from support.releases import LAST
+from support.remote_operators import REQUEST_ID, Operator, admin_methods, new_request
 
 SEQUENCES = int(os.environ.get("KEYSTEAD_SEQUENCES", "60"))
 SERVICE, NEW_ACCOUNT = "s3.amazonaws.com", "999988887777"

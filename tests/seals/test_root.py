@@ -5,15 +5,15 @@ import importlib
 import json
 
 import pytest
-from cluster import access_key, running
+from support.cluster import access_key, running
 from cryptography import x509
-from expect import refused
-from filler import answers
-from node import ACCOUNT, EXPORT, eventually
-from policies import policy, statement, text_of
-from protos import PACKAGE, generated
-from sealing import PASSPHRASE, add, seals, tell
-from walk_world import encoded
+from support.expect import refused
+from support.filler import answers
+from support.node import ACCOUNT, EXPORT, eventually
+from support.policies import policy, statement, text_of
+from support.protos import PACKAGE, generated
+from support.sealing import PASSPHRASE, add, seals, tell
+from support.walk_world import encoded
 
 PATIENCE_SECONDS = 30
 A_DAY, A_MONTH = datetime.timedelta(days=1), datetime.timedelta(days=31)

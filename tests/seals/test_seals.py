@@ -10,12 +10,12 @@ import time
 
 import grpc
 import pytest
-from cluster import running
-from expect import refused
-from importing import import_material, make_material, new_external_key
-from node import ACCOUNT, binary, clean_environment, eventually
-from protos import SERVICE
-from sealing import (
+from support.cluster import running
+from support.expect import refused
+from support.importing import import_material, make_material, new_external_key
+from support.node import ACCOUNT, binary, clean_environment, eventually
+from support.protos import SERVICE
+from support.sealing import (
     NO_FILE,
     PASSPHRASE,
     add,
@@ -35,7 +35,7 @@ from sealing import (
     unformed,
     unseal,
 )
-from typist import Typist
+from support.typist import Typist
 
 FORMER, LATTER = "a passphrase of last year", "a passphrase of this year"
 PATIENCE_SECONDS = 30

@@ -8,9 +8,9 @@ import threading
 import time
 
 import pytest
-from cluster import running
-from node import eventually
-from sealing import (
+from support.cluster import running
+from support.node import eventually
+from support.sealing import (
     NO_FILE,
     PASSPHRASE,
     await_sealed,
@@ -23,7 +23,7 @@ from sealing import (
     unformed,
     unseal,
 )
-from writers import await_more, check_opens, writing
+from support.writers import await_more, check_opens, writing
 
 PATIENCE_SECONDS = 30
 KILLS = 3

@@ -14,8 +14,8 @@ import botocore.awsrequest
 import botocore.credentials
 import botocore.model
 import botocore.serialize
-import models
-from node import ACCOUNT, REGION
+from support import models
+from support.node import ACCOUNT, REGION
 
 MAX_BODY, MAX_PARAMETERS, MAX_ITEMS, MAX_PAIRS = 1024 * 1024, 1000, 1000, 4096
 # How texts begin and end whose pattern takes more than letters.

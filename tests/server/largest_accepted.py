@@ -8,10 +8,10 @@ import functools
 import itertools
 import socket
 
-import largest
-import walk_world
-from largest import compact
-from node import ACCOUNT, OTHER_REGION
+from server import largest
+from support import walk_world
+from server.largest import compact
+from support.node import ACCOUNT, OTHER_REGION
 
 IAM, ROOT = f"arn:aws:iam::{ACCOUNT}:", f"arn:aws:iam::{ACCOUNT}:root"
 # They need a key store, an identity provider, a service, or a message that Keystead never sends.

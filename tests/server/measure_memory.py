@@ -18,13 +18,13 @@ import threading
 import time
 import traceback
 
-import largest
-import multiplying
+from server import largest
+from server import multiplying
 import trustme
-import unfinished
-from largest_accepted import NOT_PREPARED, World
-from memory_limit import cgroup, confine, peak
-from node import OTHER_REGION, REGION, Node, Server
+from server import unfinished
+from server.largest_accepted import NOT_PREPARED, World
+from support.memory_limit import cgroup, confine, peak
+from support.node import OTHER_REGION, REGION, Node, Server
 
 # Large requests at a time.
 CALLERS = 8

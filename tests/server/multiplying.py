@@ -1,8 +1,8 @@
 """Small requests that ask for much work or a large reply."""
 
 import grpc
-from largest import compact
-from largest_accepted import ALLOW, ROOT, TRUST
+from server.largest import compact
+from server.largest_accepted import ALLOW, ROOT, TRUST
 
 STS = "/keystead.sts.v1.SecurityTokenService"
 

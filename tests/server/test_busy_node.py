@@ -4,7 +4,7 @@ import os
 import subprocess
 
 import urllib3
-from node import binary, eventually, serving
+from support.node import binary, eventually, serving
 
 # Twice what makes a node busy.
 CONNECTIONS = min(8 * os.cpu_count(), 1000)

@@ -4,8 +4,8 @@ import socket
 import subprocess
 
 import pytest
-from expect import refused
-from node import ACCOUNT, EXPORTED, REGION, binary, clean_environment
+from support.expect import refused
+from support.node import ACCOUNT, EXPORTED, REGION, binary, clean_environment
 
 pytestmark = pytest.mark.dev("it has other defaults, and Regions side by side")
 

@@ -9,8 +9,8 @@ import grpc
 import pytest
 import urllib3
 from botocore.exceptions import ReadTimeoutError
-from expect import refused
-from node import OTHER_REGION, REGION, Node, eventually
+from support.expect import refused
+from support.node import OTHER_REGION, REGION, Node, eventually
 
 
 def control(node, method, route, **how):

@@ -1,9 +1,9 @@
 """`keystead dev` refuses the data directory of a server, and keeps its own."""
 
 import pytest
-from archives import unpack
-from node import REGION, ROOT, Node, Server
-from releases import RELEASES
+from support.archives import unpack
+from support.node import REGION, ROOT, Node, Server
+from support.releases import RELEASES
 
 pytestmark = pytest.mark.dev("it is about the directories of `keystead dev`")
 

@@ -10,9 +10,9 @@ import subprocess
 
 import pytest
 import urllib3
-from approval import PAGE, ROWS, Requests, fips_fields, records
-from nitro import Nitro
-from node import ACCOUNT, Node, Server, binary, clean_environment, fips_module, serving
+from support.approval import PAGE, ROWS, Requests, fips_fields, records
+from support.nitro import Nitro
+from support.node import ACCOUNT, Node, Server, binary, clean_environment, fips_module, serving
 
 REFUSING = {"KEYSTEAD_FIPS_REFUSE_UNAPPROVED": "true"}
 DIGEST = {"SigningAlgorithm": "ECDSA_SHA_256", "MessageType": "DIGEST", "Message": bytes(32)}

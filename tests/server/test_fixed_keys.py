@@ -10,8 +10,8 @@ import urllib3
 import yaml
 from cryptography.hazmat.primitives import serialization as forms
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
-from expect import refused, refused_saying
-from node import Node, binary
+from support.expect import refused, refused_saying
+from support.node import Node, binary
 
 IDS = [f"00000000-0000-0000-0000-00000000000{number}" for number in range(4)]
 SECRET = base64.b64encode(bytes(range(32))).decode()

@@ -6,12 +6,12 @@ import json
 import botocore.auth
 import pytest
 import urllib3
-from audit_trail import development_node, keystead
-from expect import refused, refused_saying
-from node import ACCOUNT, OTHER_REGION, REGION, Node, Server, serving, signed
-from people import new_user
-from policies import allow
-from sessions import assume, keys_of, new_role
+from support.audit_trail import development_node, keystead
+from support.expect import refused, refused_saying
+from support.node import ACCOUNT, OTHER_REGION, REGION, Node, Server, serving, signed
+from support.people import new_user
+from support.policies import allow
+from support.sessions import assume, keys_of, new_role
 
 ORIGIN = "http://localhost:3000"
 LIST_KEYS = "TrentService.ListKeys"

@@ -10,11 +10,11 @@ import socket
 import time
 
 import grpc
-import http2
+from support import http2
 import pytest
-from protos import SERVICE
-from slow import PAUSE_SECONDS, endure, is_about
-from test_grpc import BEARER
+from support.protos import SERVICE
+from server.slow import PAUSE_SECONDS, endure, is_about
+from protocols.grpc.test_grpc import BEARER
 
 pytestmark = pytest.mark.dev("it needs a listener without TLS")
 

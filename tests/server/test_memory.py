@@ -3,17 +3,17 @@
 import socket
 import types
 
-import http2
-import largest
-import measure_memory
+from support import http2
+from server import largest
+from server import measure_memory
 import pytest
-import unfinished
+from server import unfinished
 import urllib3
-from memory_limit import peak
-from node import Node, eventually, serving
-from test_xks import Xks
-from unfinished import MEBIBYTE, Crowd
-from walk_world import MAC, Account
+from support.memory_limit import peak
+from support.node import Node, eventually, serving
+from protocols.xks.test_xks import Xks
+from server.unfinished import MEBIBYTE, Crowd
+from support.walk_world import MAC, Account
 
 NO_MEMORY = "ThrottlingException", "The node's memory for large requests is used up. Try again."
 

@@ -4,10 +4,10 @@ import contextlib
 import subprocess
 import uuid
 
-import ports
+from support import ports
 import pytest
-from node import ACCOUNT, ENDPOINTS, REGION, Server, binary, clean_environment, eventually, serving
-from oidc import AUDIENCE, Issuer, Site, publish
+from support.node import ACCOUNT, ENDPOINTS, REGION, Server, binary, clean_environment, eventually, serving
+from support.oidc import AUDIENCE, Issuer, Site, publish
 
 PATIENCE_SECONDS = 30
 PASSWORD = "secret-of-the-proxy"

@@ -10,8 +10,8 @@ import struct
 
 import pytest
 import trustme
-from node import ACCOUNT, serving, signed
-from policies import policy, statement, text_of
+from support.node import ACCOUNT, serving, signed
+from support.policies import policy, statement, text_of
 
 pytestmark = pytest.mark.dev("each listener does this for itself, by its own configuration")
 

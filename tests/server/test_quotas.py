@@ -5,8 +5,8 @@ import json
 import pytest
 import urllib3
 from botocore.exceptions import ClientError
-from expect import refused
-from node import ACCOUNT, serving
+from support.expect import refused
+from support.node import ACCOUNT, serving
 
 KEYS, ALIASES, GRANTS, TAGS, POLICY = 8, 2, 3, 4, 700
 QUOTAS = {

@@ -7,9 +7,9 @@ import pytest
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives import serialization as forms
 from cryptography.hazmat.primitives.asymmetric import ec
-from node import ACCOUNT, Server, serving
-from people import new_user
-from services import Refused, put_object, register
+from support.node import ACCOUNT, Server, serving
+from support.people import new_user
+from support.services import Refused, put_object, register
 
 PRIVATE = ec.generate_private_key(ec.SECP521R1())
 CANARY = "c4naryc4naryc4nary"

@@ -4,8 +4,8 @@ import re
 import tomllib
 
 import pytest
-from node import ROOT, serving
-from security import report
+from support.node import ROOT, serving
+from support.security import report
 
 SETTINGS = ["require_token_proof", "require_publish_permission"]
 # Each has the configuration of a new installation.

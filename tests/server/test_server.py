@@ -7,8 +7,8 @@ import subprocess
 
 import grpc
 import pytest
-from expect import UUID, refused
-from node import ACCOUNT, REGION, Server, binary, clean_environment, serving
+from support.expect import UUID, refused
+from support.node import ACCOUNT, REGION, Server, binary, clean_environment, serving
 
 REMOTE = {"listen": {"clients": "0.0.0.0:0"}}
 ALLOWED = {"listen": REMOTE["listen"] | {"allow_plain_http": True}}

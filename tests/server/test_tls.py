@@ -19,12 +19,12 @@ import pytest
 import trustme
 from botocore.exceptions import SSLError
 from cryptography import x509
-from expect import UUID
-from node import ACCOUNT, serving, signed
-from slow import endure, is_about
-from test_cli_aws import run as run_aws
-from test_retries import harness
-from test_server import key_command
+from support.expect import UUID
+from support.node import ACCOUNT, serving, signed
+from server.slow import endure, is_about
+from clients.sdks.test_cli_aws import run as run_aws
+from clients.sdks.test_retries import harness
+from server.test_server import key_command
 
 NAMES = ("tls.crt", "tls.key")
 REPLACEMENTS = 3

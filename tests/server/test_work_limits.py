@@ -3,14 +3,14 @@
 import json
 import subprocess
 
-import largest
-import multiplying
+from server import largest
+from server import multiplying
 import pytest
 from botocore.exceptions import ClientError
-from largest import compact
-from largest_accepted import ALLOW, ROOT, document
-from memory_limit import peak
-from node import ACCOUNT, Node, binary, clean_environment
+from server.largest import compact
+from server.largest_accepted import ALLOW, ROOT, document
+from support.memory_limit import peak
+from support.node import ACCOUNT, Node, binary, clean_environment
 
 # A page has 1 MiB of JSON and one more item. XML is longer.
 MAX_REPLY = 3 * 1024 * 1024

@@ -8,8 +8,8 @@ import ssl
 import threading
 import time
 
-import http2
-from protos import SERVICE
+from support import http2
+from support.protos import SERVICE
 
 MEBIBYTE = 1024 * 1024
 FRAME, STREAMS, PING, WINDOW_UPDATE = 16 * 1024, 128, 6, 8

@@ -7,9 +7,9 @@ import os
 import re
 from dataclasses import dataclass
 
-from importing import wrap
-from nitro import recipient
-from node import ROOT
+from support.importing import wrap
+from support.nitro import recipient
+from support.node import ROOT
 
 PAGE = (ROOT / "docs/operate/fips.md").read_text()
 WRAPPINGS = [f"{name}_SHA_{n}" for name in ("RSAES_OAEP", "RSA_AES_KEY_WRAP") for n in (1, 256)]

@@ -4,9 +4,9 @@ import contextlib
 import json
 import shutil
 
-from cluster import running
-from node import eventually
-from sealing import away
+from support.cluster import running
+from support.node import eventually
+from support.sealing import away
 
 PATIENCE_SECONDS = 60
 PLAINTEXT = b"secret"

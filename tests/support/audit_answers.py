@@ -13,8 +13,8 @@ import tempfile
 import urllib.request
 from datetime import datetime
 
-from audit_trail import keystead, lookup, records_in
-from node import binary, clean_environment, eventually
+from support.audit_trail import keystead, lookup, records_in
+from support.node import binary, clean_environment, eventually
 
 GAP = re.compile(
     r"lacks records of its log [`\"]\w+[`\"](?: (?:from|since) (\S+Z))?(?: (?:to|until) (\S+Z))?: "

@@ -9,8 +9,8 @@ import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
-from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, Node, Server, binary, clean_environment
-from services import printed
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, Node, Server, binary, clean_environment
+from support.services import printed
 
 
 def request_id(reply):

@@ -5,7 +5,7 @@ import contextlib
 import itertools
 import threading
 
-import ports
+from support import ports
 
 CHECK_SECONDS = 0.1
 BYTES = 1 << 16

@@ -12,10 +12,10 @@ import tempfile
 import time
 
 import grpc
-import ports
+from support import ports
 import urllib3
-from certificates import Authority
-from node import ACCOUNT, ENDPOINTS, EXPORT, OTHER_ACCOUNT, REGION, Server, eventually
+from support.certificates import Authority
+from support.node import ACCOUNT, ENDPOINTS, EXPORT, OTHER_ACCOUNT, REGION, Server, eventually
 
 NODES = 3
 ACCOUNTS = (ACCOUNT, OTHER_ACCOUNT)

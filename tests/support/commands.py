@@ -2,7 +2,7 @@
 
 import subprocess
 
-from node import binary
+from support.node import binary
 
 
 class Shell:

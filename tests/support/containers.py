@@ -8,8 +8,8 @@ import re
 import secrets
 import subprocess
 
-from node import ROOT, clean_environment, eventually
-from pages import blocks
+from support.node import ROOT, clean_environment, eventually
+from support.pages import blocks
 
 PACKAGES = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])
 PATIENCE_SECONDS = 120

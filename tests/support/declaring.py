@@ -10,8 +10,8 @@ import subprocess
 import time
 
 import pytest
-from node import EXPORT, binary, clean_environment, serving
-from policies import allow, policy, text_of
+from support.node import EXPORT, binary, clean_environment, serving
+from support.policies import allow, policy, text_of
 
 USE = policy(allow(["kms:Encrypt", "kms:Decrypt"]))
 LIMIT = policy(allow("kms:*"), allow("iam:Get*"))

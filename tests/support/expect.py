@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 from botocore.exceptions import ClientError
-from node import LENIENT_HINT
+from support.node import LENIENT_HINT
 
 ANY = object()
 EMPTY = ""

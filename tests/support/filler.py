@@ -5,10 +5,10 @@ import contextlib
 import time
 
 import grpc
-from node import ACCOUNT
-from protos import SERVICE, message
-from walk_wires import fill as fill_members
-from walk_wires import members
+from support.node import ACCOUNT
+from support.protos import SERVICE, message
+from support.walk_wires import fill as fill_members
+from support.walk_wires import members
 
 CHANNELS = 4
 CALL_SECONDS = 30

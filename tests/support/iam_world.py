@@ -4,10 +4,10 @@ import json
 import uuid
 
 import botocore.config
-import expect
+from support import expect
 from botocore.exceptions import ConnectionClosedError
 from botocore.httpsession import URLLib3Session
-from node import ACCOUNT, REGION, new_client
+from support.node import ACCOUNT, REGION, new_client
 
 
 STATUSES = {

@@ -5,8 +5,8 @@ import os
 
 from cryptography.hazmat.primitives import hashes, hmac, keywrap, serialization
 from cryptography.hazmat.primitives.serialization import load_der_public_key
-from made_outside import make_key, make_key_by_openssl, pkcs8
-from outside import der, oaep, openssl
+from support.made_outside import make_key, make_key_by_openssl, pkcs8
+from support.outside import der, oaep, openssl
 
 SECRET = b"attack at dawn"
 WRAPPING_SPECS = ["RSA_2048", "RSA_3072", "RSA_4096"]

@@ -9,7 +9,7 @@ import json
 import socket
 from dataclasses import dataclass
 
-from node import REGION
+from support.node import REGION
 
 SIGNED_HEADERS = "content-type;host;x-amz-date;x-amz-target"
 TIMEOUT_SECONDS = 30

@@ -4,9 +4,9 @@ import json
 import socket
 import uuid
 
-from nitro import Nitro
-from node import OTHER_ACCOUNT, eventually
-from xks_proxy import CREDENTIALS, Proxy
+from support.nitro import Nitro
+from support.node import OTHER_ACCOUNT, eventually
+from support.xks_proxy import CREDENTIALS, Proxy
 
 ENDPOINT = "https://proxy.xks.test"
 # The same proxy with the default time limit, for one account, and with a wrong certificate.

@@ -8,7 +8,7 @@ from Crypto.Signature import eddsa
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, hmac, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, padding, rsa
-from outside import CURVES, HASHES, bits_of, digest, openssl, prehashed, pss, signing_options
+from support.outside import CURVES, HASHES, bits_of, digest, openssl, prehashed, pss, signing_options
 
 MAC_HASHES = {224: hashes.SHA224(), **HASHES}
 ML_DSA = {

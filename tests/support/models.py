@@ -8,7 +8,7 @@ import json
 import re
 
 import botocore.session
-from node import ROOT
+from support.node import ROOT
 
 DATA = ROOT / "crates/api/tests/data"
 PROTOS = ROOT / "proto/keystead"

@@ -4,11 +4,11 @@ import contextlib
 import os
 import uuid
 
-from archive_sites import await_archived, settings
+from support.archive_sites import await_archived, settings
 from botocore.exceptions import ClientError
-from cluster import running
-from node import eventually
-from seaweed import Seaweed
+from support.cluster import running
+from support.node import eventually
+from support.seaweed import Seaweed
 
 BUCKET = "archive"
 WRITER = ("writer", "writer-secret")

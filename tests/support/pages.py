@@ -6,9 +6,9 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MANUAL = sorted(str(page.relative_to(ROOT)) for page in (ROOT / "docs").rglob("*.md"))
 PAGES = ("README.md", "deploy/README.md", *MANUAL)
-# tests/clients runs these, and checks that it leaves out no block.
+# tests/clients/recipes runs these, and checks that it leaves out no block.
 CLIENT_PAGES = ("docs/use/clients.md", "docs/use/libraries.md")
-# The same holds for tests/helm and these.
+# The same holds for tests/deploy/helm and these.
 KUBERNETES_PAGES = (
     "docs/start/helm.md",
     "docs/recover/helm-runbooks.md",

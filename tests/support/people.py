@@ -4,9 +4,9 @@ import functools
 import uuid
 from dataclasses import dataclass
 
-from node import ACCOUNT
-from policies import policy, text_of
-from walk_world import Account
+from support.node import ACCOUNT
+from support.policies import policy, text_of
+from support.walk_world import Account
 
 NAME = "permissions"
 

@@ -2,7 +2,7 @@
 
 import json
 
-from node import ACCOUNT, OTHER_ACCOUNT
+from support.node import ACCOUNT, OTHER_ACCOUNT
 
 ROOT = f"arn:aws:iam::{ACCOUNT}:root"
 FOREIGN_ROOT = f"arn:aws:iam::{OTHER_ACCOUNT}:root"

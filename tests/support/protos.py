@@ -7,7 +7,7 @@ import grpc_tools
 import pytest
 from google.protobuf import descriptor_pool, message_factory
 from grpc_tools import protoc
-from node import ROOT
+from support.node import ROOT
 
 PACKAGE = "keystead.kms.v1"
 SERVICE = f"{PACKAGE}.KeyManagementService"

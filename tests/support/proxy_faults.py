@@ -3,8 +3,8 @@
 import json
 import uuid
 
-from key_stores import decrypt, encrypt
-from xks_proxy import DECRYPT, ENCRYPT, PRIVATE, as_json
+from support.key_stores import decrypt, encrypt
+from support.xks_proxy import DECRYPT, ENCRYPT, PRIVATE, as_json
 
 
 def failing_calls(store, proxy, **more):

@@ -4,8 +4,8 @@ import contextlib
 import json
 import time
 
-from cluster import running
-from node import OTHER_REGION, REGION, eventually
+from support.cluster import running
+from support.node import OTHER_REGION, REGION, eventually
 
 WITHIN = 10
 

@@ -8,7 +8,7 @@ import subprocess
 
 import grpc
 from google.protobuf import message_factory
-from node import binary, clean_environment
+from support.node import binary, clean_environment
 
 READER_URI = "urn:keystead:reader"
 REQUEST_ID = re.compile(r"Request (\w{16}) has")

@@ -2,7 +2,7 @@
 
 import json
 
-from node import ACCOUNT, signed
+from support.node import ACCOUNT, signed
 
 
 def review(node, operation, credentials=None, **body):

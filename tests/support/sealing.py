@@ -8,8 +8,8 @@ import subprocess
 import tempfile
 
 import urllib3
-from cluster import GONE, PROBE_SECONDS, Cluster, access_key
-from node import ACCOUNT, EXPORT, START_SECONDS, binary, clean_environment, eventually
+from support.cluster import GONE, PROBE_SECONDS, Cluster, access_key
+from support.node import ACCOUNT, EXPORT, START_SECONDS, binary, clean_environment, eventually
 
 PASSPHRASE = "correct horse battery staple"
 # For a node that opens no seal by itself.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import botocore.config
 import botocore.exceptions
-from node import REGION, clean_environment, eventually, new_client
+from support.node import REGION, clean_environment, eventually, new_client
 
 HOST = "127.0.0.1"
 SERVERS = ("master", "volume", "filer", "s3")

@@ -13,7 +13,7 @@ import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
 import urllib3
-from node import EXPORT, REGION
+from support.node import EXPORT, REGION
 
 S3 = "s3.amazonaws.com"
 NAMESPACE = "{https://sts.amazonaws.com/doc/2011-06-15/}"

@@ -7,10 +7,10 @@ import functools
 import json
 from dataclasses import dataclass
 
-from node import ACCOUNT
-from people import iam_of, new_user, unique_name
-from policies import ROOT, allow, deny, policy, text_of
-from sessions import assume, new_role, session_of, sts_of, trust
+from support.node import ACCOUNT
+from support.people import iam_of, new_user, unique_name
+from support.policies import ROOT, allow, deny, policy, text_of
+from support.sessions import assume, new_role, session_of, sts_of, trust
 
 # What a policy says of an action.
 ALLOWS, LACKS, DENIES = "allows", "lacks", "denies"

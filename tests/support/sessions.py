@@ -3,10 +3,10 @@
 import json
 from dataclasses import dataclass
 
-from iam_world import fresh, policy
-from node import ACCOUNT
-from people import iam_of
-from walk_world import Account
+from support.iam_world import fresh, policy
+from support.node import ACCOUNT
+from support.people import iam_of
+from support.walk_world import Account
 
 ROOT = f"arn:aws:iam::{ACCOUNT}:root"
 

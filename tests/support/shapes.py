@@ -4,7 +4,7 @@ import base64
 import json
 import re
 
-from node import ROOT
+from support.node import ROOT
 
 TABLE = ROOT / "crates/api/tests/data/operations.json"
 OPERATIONS = json.loads(TABLE.read_text())

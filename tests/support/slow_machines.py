@@ -8,8 +8,8 @@ import tempfile
 import threading
 import time
 
-from cluster import Cluster
-from link import CHUNK, Link
+from support.cluster import Cluster
+from support.link import CHUNK, Link
 
 
 class DistantLink(Link):

@@ -8,7 +8,7 @@ import socket
 import subprocess
 
 import urllib3
-from node import binary, clean_environment, eventually
+from support.node import binary, clean_environment, eventually
 
 # A node generates RSA keys at a low priority. On a busy machine, 4096 bits can take over a minute.
 TIMEOUT_SECONDS = 600

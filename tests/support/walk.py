@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, fields
 from typing import NamedTuple
 
-from expect import ANY, denied_ciphertext
+from support.expect import ANY, denied_ciphertext
 
 # Answers about a key, as the rows abbreviate them: code and text.
 ANSWERS = {

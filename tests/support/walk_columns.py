@@ -1,8 +1,8 @@
 """What the columns of the walk's rows are made of: kinds of touches, inputs, audit lines."""
 
-from expect import alias_arn, unique_alias
-from node import eventually
-from walk_world import SYMMETRIC, Key, default_policy, root_of
+from support.expect import alias_arn, unique_alias
+from support.node import eventually
+from support.walk_world import SYMMETRIC, Key, default_policy, root_of
 
 # The kinds of rows in AWS's table of key states, in the order of `walk.States`.
 USED = ("ok", "D1", "S3", "S5", "S11", "S14", "ok", "gone")

@@ -4,10 +4,10 @@ Those of operations for other keys than symmetric ones are in `walk_rows_familie
 change key stores in `walk_rows_stores`.
 """
 
-import walk_rows_families
-from node import ACCOUNT, OTHER_REGION
-from walk import ROWS, row
-from walk_columns import (
+from support import walk_rows_families
+from support.node import ACCOUNT, OTHER_REGION
+from support.walk import ROWS, row
+from support.walk_columns import (
     AUTOMATIC,
     CANCELLED,
     CHANGED,
@@ -44,7 +44,7 @@ from walk_columns import (
     source_and_destination,
     wrapped_material,
 )
-from walk_world import IMPORTED, MULTI_REGION, REPLICATED, SECRET, SYMMETRIC, TAG, Key, encoded
+from support.walk_world import IMPORTED, MULTI_REGION, REPLICATED, SECRET, SYMMETRIC, TAG, Key, encoded
 
 __all__ = ["ALONE", "ROWS", "walk_rows_families"]
 

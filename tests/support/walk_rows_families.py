@@ -1,8 +1,8 @@
 """The rows of the walk for operations on key pairs and MAC keys, and for data key pairs."""
 
-from walk import row
-from walk_columns import USED, audit, by_name, encapsulated, key_arn, mac, signature
-from walk_world import (
+from support.walk import row
+from support.walk_columns import USED, audit, by_name, encapsulated, key_arn, mac, signature
+from support.walk_world import (
     AGREED,
     AGREEMENT,
     AUTHENTICATED,

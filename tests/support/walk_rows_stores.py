@@ -1,10 +1,10 @@
 """The rows of the operations that change key stores. They are apart from the others because they
 need a node that has a proxy, and because an input is valid only until the next one is made."""
 
-from key_stores import SECOND, external
-from walk import row
-from walk_columns import audit, none
-from walk_rows import ROWS
+from support.key_stores import SECOND, external
+from support.walk import row
+from support.walk_columns import audit, none
+from support.walk_rows import ROWS
 
 ALL_ROWS = dict(ROWS)
 

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 
 import grpc
 import pytest
-from expect import UUID
+from support.expect import UUID
 from google.rpc import error_details_pb2
 from grpc_status import rpc_status
-from protos import PACKAGE, generated, message
+from support.protos import PACKAGE, generated, message
 
 __all__ = ["Grpc", "Json", "generated", "wire"]
 # The status of each code that a walk meets, besides the one for everything that is invalid.

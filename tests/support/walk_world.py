@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from expect import ABSENT_ID, alias_arn, key_arn, unique_alias
-from importing import FOR_EVER, make_material, wrap
-from node import ACCOUNT, OTHER_REGION
+from support.expect import ABSENT_ID, alias_arn, key_arn, unique_alias
+from support.importing import FOR_EVER, make_material, wrap
+from support.node import ACCOUNT, OTHER_REGION
 
 SECRET = b"attack at dawn, from the north"
 TAG = {"TagKey": "name", "TagValue": "value"}

@@ -5,7 +5,7 @@ import contextlib
 import threading
 
 from botocore.exceptions import BotoCoreError, ClientError
-from node import eventually
+from support.node import eventually
 
 PATIENCE_SECONDS = 30
 WRITERS, ENOUGH = 4, 100

@@ -4,11 +4,11 @@ import datetime
 import os
 import time
 
-import answers
-import backends
+from data import answers
+from data import backends
 import pytest
-from archives import unpack
-from node import ROOT, Server
+from support.archives import unpack
+from support.node import ROOT, Server
 
 ARCHIVES = sorted((ROOT / "tests" / "data").glob("*.tar.gz"))
 assert ARCHIVES, "the archives are missing"

@@ -16,15 +16,15 @@ import random
 import sys
 from collections import Counter
 
-from cluster import running
-from key_stores import ENDPOINT
-from node import OTHER_ACCOUNT, OTHER_REGION, REGION, eventually
-from random_history import History
-from random_requests import operations
-from regions import Connected
-from releases import RELEASES
-from sealing import unformed
-from xks_proxy import Proxy
+from support.cluster import running
+from support.key_stores import ENDPOINT
+from support.node import OTHER_ACCOUNT, OTHER_REGION, REGION, eventually
+from upgrades.random_history import History
+from upgrades.random_requests import operations
+from support.regions import Connected
+from support.releases import RELEASES
+from support.sealing import unformed
+from support.xks_proxy import Proxy
 
 REQUESTS_PER_HISTORY = 12_500
 # The state forgets a result after ten minutes; a batch takes far less.

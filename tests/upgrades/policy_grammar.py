@@ -7,7 +7,7 @@ keys come from the program's table, so a new key is generated without a change h
 import json
 import re
 
-from node import ROOT
+from support.node import ROOT
 
 KEY_TABLE = (ROOT / "crates/policy/src/condition_keys.rs").read_text()
 # Name and type. A name that ends in ":" or "/" needs a suffix.

@@ -9,8 +9,8 @@ import urllib.parse
 from xml.etree import ElementTree
 
 import urllib3
-from node import ACCOUNT, OTHER_ACCOUNT, signed
-from random_requests import Generator, Seen
+from support.node import ACCOUNT, OTHER_ACCOUNT, signed
+from upgrades.random_requests import Generator, Seen
 
 # Requests overlap, so that some are stale when they are applied.
 THREADS = 4

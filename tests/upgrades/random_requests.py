@@ -17,10 +17,10 @@ import grpc_tools
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.descriptor import FieldDescriptor
 from grpc_tools import protoc
-from importing import OAEP, wrap
-from key_stores import ENDPOINT, FIRST
-from node import ACCOUNT, OTHER_ACCOUNT, OTHER_REGION, REGION, ROOT
-from policy_grammar import Grammar
+from support.importing import OAEP, wrap
+from support.key_stores import ENDPOINT, FIRST
+from support.node import ACCOUNT, OTHER_ACCOUNT, OTHER_REGION, REGION, ROOT
+from upgrades.policy_grammar import Grammar
 
 SERVICES = ("kms", "iam", "sts")
 NAMES = ["a", "A", "b", "c", "d"]

@@ -7,8 +7,8 @@ import shutil
 import tarfile
 
 import pytest
-from expect import refused
-from frozen import ARCHIVES, Found, outlives_a_restore
+from support.expect import refused
+from upgrades.frozen import ARCHIVES, Found, outlives_a_restore
 
 pytestmark = pytest.mark.parametrize("path", ARCHIVES, ids=lambda path: path.name)
 

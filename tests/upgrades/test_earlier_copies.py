@@ -3,12 +3,12 @@
 import subprocess
 
 import pytest
-from audit_trail import development_node
-from node import ACCOUNT, binary, eventually
-from people import new_user
-from policies import allow
-from releases import RELEASES
-from sealing import unformed
+from support.audit_trail import development_node
+from support.node import ACCOUNT, binary, eventually
+from support.people import new_user
+from support.policies import allow
+from support.releases import RELEASES
+from support.sealing import unformed
 
 
 @pytest.mark.release

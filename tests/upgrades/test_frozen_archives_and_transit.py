@@ -6,11 +6,11 @@ import shutil
 
 import pytest
 import urllib3
-from additions import MESSAGE
-from audit_answers import FAKETIME, shifted
-from audit_trail import keystead, output, parse_lines
-from frozen import ARCHIVES, Found, has, outlives_a_restore
-from node import clean_environment
+from data.additions import MESSAGE
+from support.audit_answers import FAKETIME, shifted
+from support.audit_trail import keystead, output, parse_lines
+from upgrades.frozen import ARCHIVES, Found, has, outlives_a_restore
+from support.node import clean_environment
 
 # Earlier releases had none of these.
 WITHOUT = ("e3eb8a6.tar.gz", "74d126e.tar.gz", "afd3e0a.tar.gz")

@@ -4,12 +4,12 @@ import base64
 import json
 import subprocess
 
-import additions_0_3
+from data import additions_0_3
 import pytest
-from additions_0_3 import AUDITOR, CONTEXT, FILES
-from audit_trail import exported, keystead, output, parse_lines, request_id
-from frozen import ARCHIVES, Found
-from node import binary, clean_environment, eventually
+from data.additions_0_3 import AUDITOR, CONTEXT, FILES
+from support.audit_trail import exported, keystead, output, parse_lines, request_id
+from upgrades.frozen import ARCHIVES, Found
+from support.node import binary, clean_environment, eventually
 
 # Earlier releases had no signed trail, and encrypted no files.
 WITHOUT = ("e3eb8a6.tar.gz", "74d126e.tar.gz")

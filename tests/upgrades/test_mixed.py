@@ -4,10 +4,10 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
-from mixed_runs import backups, differences, run
-from node import ACCOUNT, eventually
-from releases import CLUSTER_VERSION, FIRST, RELEASES
-from sealing import unformed
+from upgrades.mixed_runs import backups, differences, run
+from support.node import ACCOUNT, eventually
+from support.releases import CLUSTER_VERSION, FIRST, RELEASES
+from support.sealing import unformed
 
 pytestmark = pytest.mark.release
 

@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 import urllib3
-from node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually
-from releases import LAST, RELEASES
-from sealing import initialise, unformed
+from support.node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually
+from support.releases import LAST, RELEASES
+from support.sealing import initialise, unformed
 
 JSON = ("--output", "json")
 ROUTES = ("healthz", "readyz", "metrics", "")

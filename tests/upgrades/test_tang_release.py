@@ -4,12 +4,12 @@ import base64
 import json
 import subprocess
 
-import ports
+from support import ports
 import pytest
 import urllib3
-from audit_trail import keystead, output, started
-from node import Server, binary, eventually
-from releases import RELEASES
+from support.audit_trail import keystead, output, started
+from support.node import Server, binary, eventually
+from support.releases import RELEASES
 
 
 @pytest.mark.release

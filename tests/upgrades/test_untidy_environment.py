@@ -10,10 +10,10 @@ from unittest import mock
 import boto3
 import pytest
 import urllib3
-from link import Link
-from node import ACCOUNT, binary, eventually
-from releases import RELEASES
-from untidy import Machine, Shell, at_default_address
+from support.link import Link
+from support.node import ACCOUNT, binary, eventually
+from support.releases import RELEASES
+from upgrades.untidy import Machine, Shell, at_default_address
 
 pytestmark = pytest.mark.release
 

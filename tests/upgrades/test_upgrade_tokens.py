@@ -4,10 +4,10 @@ import subprocess
 
 import grpc
 import pytest
-from node import binary, eventually
-from releases import SECOND
-from sealing import unformed
-from sessions import keys_of
+from support.node import binary, eventually
+from support.releases import SECOND
+from support.sealing import unformed
+from support.sessions import keys_of
 
 pytestmark = pytest.mark.release
 

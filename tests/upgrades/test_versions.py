@@ -3,9 +3,9 @@
 import time
 
 import pytest
-from cluster import running
-from node import eventually, features
-from releases import CLUSTER_VERSION
+from support.cluster import running
+from support.node import eventually, features
+from support.releases import CLUSTER_VERSION
 
 pytestmark = pytest.mark.skipif(
     "test-clock" not in features(), reason="only a test build pretends to be older"

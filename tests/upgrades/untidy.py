@@ -8,12 +8,12 @@ import os
 import subprocess
 import threading
 
-import ports
+from support import ports
 import pytest
-from certificates import Authority
-from link import Link
-from node import serving
-from oidc import Issuer
+from support.certificates import Authority
+from support.link import Link
+from support.node import serving
+from support.oidc import Issuer
 
 DEFAULT_PORT = 9470
 ISSUER = Issuer("https://idp.example.com")

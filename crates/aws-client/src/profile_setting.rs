@@ -1,7 +1,7 @@
 //! The settings of a profile that Keystead honours or refuses. No other setting can be read.
 //!
 //! `docs/use/profiles.md` says why the others are harmless.
-//! `tests/conformance/test_profile_settings.py` compares that page with this file and with
+//! `tests/cli/test_profile_settings.py` compares that page with this file and with
 //! botocore.
 
 #[derive(Clone, Copy)]

@@ -1,4 +1,4 @@
-//! Damaged messages are refused. `tests/conformance/test_files.py` compares with AWS's program.
+//! Damaged messages are refused. `tests/cli/test_files.py` compares with AWS's program.
 
 use keystead_esdk::{Decryptor, EncryptedDataKey, Encryptor, Error};
 

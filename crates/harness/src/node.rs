@@ -19,7 +19,7 @@ use crate::process::Process;
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Nodes listen below the ephemeral ports, so that no outgoing connection takes the port of a
-/// killed node. The Python tests use another range (`tests/conformance/ports.py`).
+/// killed node. The Python tests use another range (`tests/support/ports.py`).
 const PORTS: std::ops::Range<u16> = 12_000..20_000;
 /// The Region that nodes serve.
 pub(crate) const REGION: &str = "eu-central-1";

@@ -1,5 +1,5 @@
 //! Tests of token parsing and verification, without a node. All other tests get their tokens from
-//! `tests/conformance/oidc.py`.
+//! `tests/support/oidc.py`.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

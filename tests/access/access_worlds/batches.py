@@ -9,7 +9,7 @@ import socket
 import time
 import urllib.parse
 
-from node import REGION
+from support.node import REGION
 
 # A node delays each denial by two milliseconds, so one connection would mostly wait.
 CONNECTIONS = 48

@@ -3,7 +3,7 @@
 import json
 from dataclasses import dataclass, field
 
-from policies import allow, policy
+from support.policies import allow, policy
 
 from .batches import credentials_in
 from .generator import ROLES, USERS

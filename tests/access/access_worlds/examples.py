@@ -6,8 +6,8 @@ module starts that session whatever the role's trust policy was, and sets those 
 
 import json
 
-from node import NEW_ACCOUNT
-from policies import allow, policy
+from support.node import NEW_ACCOUNT
+from support.policies import allow, policy
 
 from .batches import credentials_in
 from .callers import ALLOW_ALL

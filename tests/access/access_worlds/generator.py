@@ -3,8 +3,8 @@
 import itertools
 import random
 
-from node import ACCOUNT, NEW_ACCOUNT, OTHER_ACCOUNT
-from policies import FOREIGN_ROOT, ROOT, allow, policy, statement
+from support.node import ACCOUNT, NEW_ACCOUNT, OTHER_ACCOUNT
+from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement
 
 # No policy names the third account. Its root stands for all others.
 ACCOUNTS = [ACCOUNT, OTHER_ACCOUNT, NEW_ACCOUNT]

@@ -2,7 +2,7 @@
 
 import json
 
-from node import ACCOUNT
+from support.node import ACCOUNT
 
 from . import examples
 from .callers import all_callers

@@ -2,8 +2,8 @@
 
 import json
 
-from node import ACCOUNT, CREDENTIALS
-from policies import allow, policy
+from support.node import ACCOUNT, CREDENTIALS
+from support.policies import allow, policy
 
 from .batches import credentials_in
 from .generator import ACCOUNTS, ALIAS, MANAGEMENT, ROLES, USERS

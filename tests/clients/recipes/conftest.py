@@ -7,9 +7,9 @@ import re
 
 import boto3
 import pytest
-from pages import blocks
-from recipes import Recipe
-from shell import Shell
+from support.pages import blocks
+from clients.recipes.recipes import Recipe
+from clients.recipes.shell import Shell
 
 CONFIGURATION = """
 region = "eu-central-1"

@@ -3,9 +3,9 @@
 import re
 
 import pytest
-import test_recipes
-from pages import CLIENT_PAGES, ROOT
-from recipes import prints, sections
+from clients.recipes import test_recipes
+from support.pages import CLIENT_PAGES, ROOT
+from clients.recipes.recipes import prints, sections
 
 TEXT = "".join((ROOT / page).read_text() for page in CLIENT_PAGES)
 PINS = (

@@ -6,8 +6,8 @@ import pathlib
 import shutil
 
 import pytest
-from recipes import Recipe
-from shell import WAIT_SECONDS, Shell, wait_until
+from clients.recipes.recipes import Recipe
+from clients.recipes.shell import WAIT_SECONDS, Shell, wait_until
 
 HEALTH = "http://127.0.0.1:8200/v1/sys/health"
 UNTIL_UNSEALED = f"curl --fail --retry {WAIT_SECONDS} --retry-delay 1 {HEALTH}"

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from node import clean_environment
+from support.node import clean_environment
 
 pytestmark = pytest.mark.matrix
 

@@ -4,10 +4,10 @@ import base64
 import json
 
 import pytest
-from node import ACCOUNT
-from people import unique_name
-from policies import allow, policy, text_of
-from test_cli_aws import run
+from support.node import ACCOUNT
+from support.people import unique_name
+from support.policies import allow, policy, text_of
+from clients.sdks.test_cli_aws import run
 
 pytestmark = pytest.mark.matrix
 

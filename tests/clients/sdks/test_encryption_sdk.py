@@ -20,7 +20,7 @@ from aws_encryption_sdk.key_providers.kms import (
     MRKAwareStrictAwsKmsMasterKeyProvider,
     StrictAwsKmsMasterKeyProvider,
 )
-from node import ACCOUNT, OTHER_REGION
+from support.node import ACCOUNT, OTHER_REGION
 
 SIZE = 10 << 20
 CONTEXT = {"file": "report", "version": "1"}

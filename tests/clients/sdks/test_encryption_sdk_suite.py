@@ -7,7 +7,7 @@ those of a multi-Region key in two Regions.
 import subprocess
 import sys
 
-from node import OTHER_REGION, REGION, Node
+from support.node import OTHER_REGION, REGION, Node
 
 # Where the Encryption SDK's integration tests look for their keys.
 NAMES = "AWS_ENCRYPTION_SDK_PYTHON_INTEGRATION_TEST_AWS_KMS_{}"

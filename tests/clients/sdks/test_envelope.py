@@ -5,7 +5,7 @@ import os
 import pytest
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from expect import EMPTY, refused
+from support.expect import EMPTY, refused
 
 SIZE = 10 << 20
 CONTEXT = {"file": "report", "version": "1"}

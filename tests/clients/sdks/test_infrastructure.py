@@ -10,7 +10,7 @@ import sys
 from collections import Counter
 
 import pytest
-from node import binary
+from support.node import binary
 
 pytestmark = pytest.mark.sdk
 

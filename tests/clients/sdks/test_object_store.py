@@ -7,12 +7,12 @@ import boto3
 import botocore.config
 import pytest
 from botocore.exceptions import ClientError
-from node import REGION, serving
-from people import iam_of, new_user, put_policy
-from policies import allow
-from services import S3, object_store, register
-from sessions import assume, keys_of, new_role
-from test_services import VIA_S3
+from support.node import REGION, serving
+from support.people import iam_of, new_user, put_policy
+from support.policies import allow
+from support.services import S3, object_store, register
+from support.sessions import assume, keys_of, new_role
+from access.test_services import VIA_S3
 
 pytestmark = pytest.mark.sdk
 

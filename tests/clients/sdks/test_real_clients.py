@@ -5,11 +5,11 @@ import socket
 import time
 
 import pytest
-from expect import refused
-from keep_alive import Connection
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import new_user
-from policies import allow
+from support.expect import refused
+from support.keep_alive import Connection
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import allow
 
 BARE = pytest.mark.dev("it writes to a connection without TLS")
 

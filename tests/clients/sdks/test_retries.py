@@ -7,7 +7,7 @@ import subprocess
 import boto3
 import botocore.config
 import pytest
-from node import REGION, harness, serving
+from support.node import REGION, harness, serving
 
 CALLS, THREADS = 250, 8
 

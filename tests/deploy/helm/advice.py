@@ -2,7 +2,7 @@
 
 import re
 
-from namespace import CHART
+from deploy.helm.namespace import CHART
 
 COMMAND = re.compile(r"^ {5}((?:helm|kubectl) .*)", re.MULTILINE)
 

@@ -5,8 +5,8 @@ import os
 import secrets
 
 import pytest
-from kubernetes import given_cluster, own_cluster
-from namespace import Namespace
+from deploy.helm.kubernetes import given_cluster, own_cluster
+from deploy.helm.namespace import Namespace
 
 
 @pytest.fixture(scope="session")

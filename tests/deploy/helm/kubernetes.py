@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from node import clean_environment
+from support.node import clean_environment
 
 SCRIPT = Path(__file__).with_name("cluster")
 VERSION = "1.34"

@@ -7,11 +7,11 @@ import secrets
 import shlex
 import subprocess
 
-import images
+from deploy.helm import images
 import trustme
 import yaml
-from node import EXPORT, ROOT, binary, clean_environment, eventually
-from pages import blocks
+from support.node import EXPORT, ROOT, binary, clean_environment, eventually
+from support.pages import blocks
 
 CHART = "deploy/helm/keystead"
 VERSION = yaml.safe_load((ROOT / CHART / "Chart.yaml").read_text())["appVersion"]

@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from pages import KUBERNETES_PAGES, blocks
+from support.pages import KUBERNETES_PAGES, blocks
 
 
 def test_every_command_runs():

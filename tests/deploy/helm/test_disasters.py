@@ -6,10 +6,10 @@ import json
 import time
 
 import pytest
-from advice import follow_advice, job_log, upload
-from namespace import CHART, PODS, VERSION
-from pages import blocks
-from releases import THIRD
+from deploy.helm.advice import follow_advice, job_log, upload
+from deploy.helm.namespace import CHART, PODS, VERSION
+from support.pages import blocks
+from support.releases import THIRD
 
 pytestmark = pytest.mark.slow
 

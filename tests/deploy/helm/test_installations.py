@@ -5,9 +5,9 @@ import shutil
 
 import pytest
 import yaml
-from kubernetes import own_cluster
-from namespace import CHART, PODS, VERSION, Namespace
-from node import ROOT
+from deploy.helm.kubernetes import own_cluster
+from deploy.helm.namespace import CHART, PODS, VERSION, Namespace
+from support.node import ROOT
 
 pytestmark = pytest.mark.slow
 

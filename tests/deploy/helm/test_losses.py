@@ -4,10 +4,10 @@ import json
 import re
 import time
 
-import images
+from deploy.helm import images
 import pytest
-from advice import follow_advice, job_log, run_steps, upload
-from namespace import CHART, CONFINED, PODS, VERSION
+from deploy.helm.advice import follow_advice, job_log, run_steps, upload
+from deploy.helm.namespace import CHART, CONFINED, PODS, VERSION
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ import shlex
 
 import pytest
 import yaml
-from namespace import ACCOUNT
-from pages import blocks
+from deploy.helm.namespace import ACCOUNT
+from support.pages import blocks
 
 pytestmark = pytest.mark.slow
 

@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from namespace import PODS, REGION, VERSION
-from pages import blocks
+from deploy.helm.namespace import PODS, REGION, VERSION
+from support.pages import blocks
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ import re
 
 import pytest
 import yaml
-from namespace import CHART, PODS
+from deploy.helm.namespace import CHART, PODS
 
 SECRETS = "secrets keystead-seal keystead-join keystead-tls"
 DESCRIBE = """kubectl exec -i keystead-0 -- sh -ec 'eval "$(cat)"

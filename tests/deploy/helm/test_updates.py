@@ -4,8 +4,8 @@ import json
 import os
 
 import pytest
-from namespace import CHART, VERSION
-from releases import CLUSTER_VERSION, RELEASES
+from deploy.helm.namespace import CHART, VERSION
+from support.releases import CLUSTER_VERSION, RELEASES
 
 pytestmark = pytest.mark.slow
 

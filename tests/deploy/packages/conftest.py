@@ -5,8 +5,8 @@ import os
 import pathlib
 
 import pytest
-import releases
-from containers import file_of, run
+from support import releases
+from support.containers import file_of, run
 from packager import base, formats, image
 from packager.release import Release, help_files
 

@@ -4,7 +4,7 @@ import json
 import shutil
 
 import pytest
-from containers import (
+from support.containers import (
     PATIENCE_SECONDS,
     as_released,
     await_voters,
@@ -14,8 +14,8 @@ from containers import (
     run,
     stop_image,
 )
-from node import EXPORT, ROOT, eventually, new_client
-from pages import blocks
+from support.node import EXPORT, ROOT, eventually, new_client
+from support.pages import blocks
 
 pytestmark = pytest.mark.usefixtures("alone")
 

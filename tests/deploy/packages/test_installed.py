@@ -3,8 +3,8 @@
 import contextlib
 
 import pytest
-from containers import FORMS, VENV, Machine, as_released, await_voters, first_encryption, run
-from pages import blocks
+from support.containers import FORMS, VENV, Machine, as_released, await_voters, first_encryption, run
+from support.pages import blocks
 
 SERVICE = blocks("docs/start/packages.md")
 CONFIGURATION = "/etc/keystead/keystead.toml"

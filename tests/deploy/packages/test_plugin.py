@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 import yaml
-from containers import Machine, file_of, run
-from node import ROOT, eventually
-from pages import blocks
+from support.containers import Machine, file_of, run
+from support.node import ROOT, eventually
+from support.pages import blocks
 
 UNIT, SOCKET = "keystead-kubernetes-kms", "/run/keystead-kms/kms.sock"
 CREDENTIALS = "[default]\naws_access_key_id = test\naws_secret_access_key = test\n"

@@ -1,6 +1,6 @@
 """`keystead cluster prepare` and `install` on one machine, with the package's systemd unit."""
 
-from containers import Machine
+from support.containers import Machine
 
 TYPED = "<<<'open sesame, please'"
 FILES = "find . /etc/keystead /etc/default -type f -exec sha256sum {} + | sort; ls -A"

@@ -5,13 +5,13 @@ import os
 import subprocess
 
 import pytest
-from containers import PACKAGES, bash, file_of, run
+from support.containers import PACKAGES, bash, file_of, run
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from node import ROOT
+from support.node import ROOT
 from packaging.utils import parse_wheel_filename
 from packaging.version import Version
-from pages import blocks
+from support.pages import blocks
 
 SCRIPT = ROOT / "scripts/package"
 

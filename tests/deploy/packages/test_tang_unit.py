@@ -2,8 +2,8 @@
 
 import re
 
-from containers import Machine
-from pages import blocks
+from support.containers import Machine
+from support.pages import blocks
 
 UNIT, FOLDER = "keystead-tang", "/etc/keystead-tang"
 CREDENTIALS = "[default]\naws_access_key_id = test\naws_secret_access_key = test\n"

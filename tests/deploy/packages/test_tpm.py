@@ -2,8 +2,8 @@
 
 import re
 
-from containers import Machine
-from pages import blocks
+from support.containers import Machine
+from support.pages import blocks
 
 PAGE = blocks("docs/operate/tpm.md")
 PASSPHRASE = "open sesame, please\n"

@@ -5,8 +5,8 @@ import pathlib
 import re
 
 import pytest
-from containers import Machine
-from pages import blocks
+from support.containers import Machine
+from support.pages import blocks
 
 PID = "$(systemctl show --property=MainPID --value keystead)"
 

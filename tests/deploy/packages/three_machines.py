@@ -9,10 +9,10 @@ import subprocess
 import urllib.request
 
 import pytest
-from containers import Machine, bash, run
-from machine import eventually, typed
-from pages import blocks
-from prepared_site import KIT, NODES, PASSPHRASE, PRODUCTION, Site, commands
+from support.containers import Machine, bash, run
+from manual.machine import eventually, typed
+from support.pages import blocks
+from manual.prepared_site import KIT, NODES, PASSPHRASE, PRODUCTION, Site, commands
 
 USER = "useradd --create-home alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice"
 AS_USER = ("--user=alice", "--workdir=/home/alice")

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 import yaml
-from manifests import DEPLOY, Manifests
+from deploy.rendering.manifests import DEPLOY, Manifests
 
 CHART = DEPLOY / "helm/keystead"
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="there is neither Helm nor Go")

@@ -5,7 +5,7 @@ import pathlib
 import tempfile
 
 import pytest
-from node import clean_environment
+from support.node import clean_environment
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, field
 
 import yaml
-from node import ROOT
+from support.node import ROOT
 
 DEPLOY = ROOT / "deploy"
 FOLDER = DEPLOY / "kubernetes"

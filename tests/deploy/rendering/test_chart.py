@@ -8,8 +8,8 @@ import tomllib
 import kubernetes_validate
 import pytest
 import yaml
-from chart import CHART, helm, needs_helm, render
-from manifests import DEPLOY, Manifests, container_of, environment_of
+from deploy.rendering.chart import CHART, helm, needs_helm, render
+from deploy.rendering.manifests import DEPLOY, Manifests, container_of, environment_of
 
 pytestmark = needs_helm
 

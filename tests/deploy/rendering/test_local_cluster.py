@@ -10,10 +10,10 @@ import time
 import tomllib
 from dataclasses import dataclass
 
-import ports
+from support import ports
 import pytest
-from node import EXPORT, ROOT, binary
-from region import PLAINTEXT, client, opens, seal
+from support.node import EXPORT, ROOT, binary
+from deploy.rendering.region import PLAINTEXT, client, opens, seal
 
 SCRIPT = ROOT / "scripts" / "cluster"
 SCRIPT_SECONDS = 180

@@ -1,4 +1,4 @@
-"""What deploy/kubernetes promises. tests/helm runs it."""
+"""What deploy/kubernetes promises. tests/deploy/helm runs it."""
 
 import shutil
 import subprocess
@@ -7,7 +7,7 @@ import tomllib
 import kubernetes_validate
 import pytest
 import yaml
-from manifests import FOLDER, Manifests, container_of, port_of
+from deploy.rendering.manifests import FOLDER, Manifests, container_of, port_of
 
 KUBERNETES = "1.37"
 MANIFESTS = Manifests.read()

@@ -5,7 +5,7 @@ import json
 import threading
 
 import pytest
-from chart import helm, needs_helm
+from deploy.rendering.chart import helm, needs_helm
 
 pytestmark = needs_helm
 

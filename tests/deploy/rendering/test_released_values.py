@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 import yaml
-from chart import CHART, needs_helm, render
-from node import ROOT
+from deploy.rendering.chart import CHART, needs_helm, render
+from support.node import ROOT
 
 # The first release had no chart.
 COMMITS = ["74d126e", "afd3e0a", "57a5a93"]

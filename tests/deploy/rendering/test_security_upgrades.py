@@ -9,8 +9,8 @@ import tomllib
 
 import pytest
 import yaml
-from chart import helm, needs_helm
-from manifests import DEPLOY
+from deploy.rendering.chart import helm, needs_helm
+from deploy.rendering.manifests import DEPLOY
 
 TLS = {"require_tls_for_secrets": True}
 BOTH = {"require_token_proof": True, "require_publish_permission": True}

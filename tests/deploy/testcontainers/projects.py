@@ -10,8 +10,8 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from node import ROOT, clean_environment
-from pages import blocks
+from support.node import ROOT, clean_environment
+from support.pages import blocks
 
 HERE = pathlib.Path(__file__).parent
 # Each language has two blocks: the first installs the module, the second runs the example.

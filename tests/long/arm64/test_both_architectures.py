@@ -3,11 +3,11 @@
 import os
 import pathlib
 
-from cluster import running
-from mixed_runs import BATCH, Run
-from node import OTHER_REGION
-from regions import Connected
-from sealing import unformed
+from support.cluster import running
+from upgrades.mixed_runs import BATCH, Run
+from support.node import OTHER_REGION
+from support.regions import Connected
+from support.sealing import unformed
 
 
 def test_a_cluster_of_both_agrees_on_its_state():

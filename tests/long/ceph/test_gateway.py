@@ -9,12 +9,12 @@ import uuid
 import botocore.config
 import pytest
 from botocore.exceptions import ClientError
-from cluster import running
-from node import ACCOUNT, new_client
-from pages import blocks
-from people import new_user
-from policies import allow
-from vault_api import Vault, free_port, lasting_token, migrate, openbao, serving
+from support.cluster import running
+from support.node import ACCOUNT, new_client
+from support.pages import blocks
+from support.people import new_user
+from support.policies import allow
+from support.vault_api import Vault, free_port, lasting_token, migrate, openbao, serving
 
 CONTENT = b"the content of an object" * 1000
 ENCRYPTED = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "objects"}

@@ -3,7 +3,7 @@
 import os
 import pathlib
 
-from node import binary, fips_module
+from support.node import binary, fips_module
 
 FIPS = binary()
 ORDINARY = pathlib.Path(os.environ["KEYSTEAD_ORDINARY_BIN"])

@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from approval import fips_fields, records
+from support.approval import fips_fields, records
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives.asymmetric import rsa
-from node import fips_module, serving
-from oidc import AUDIENCE, Issuer, Key, signed
+from support.node import fips_module, serving
+from support.oidc import AUDIENCE, Issuer, Key, signed
 
 ASSUME = "AssumeRoleWithWebIdentity"
 

@@ -7,9 +7,9 @@ import re
 import subprocess
 
 import pytest
-from approval import PAGE, table
-from builds import FIPS
-from node import ROOT
+from support.approval import PAGE, table
+from long.fips.builds import FIPS
+from support.node import ROOT
 
 PACKAGES = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])
 # The crates of the category `cryptography` that compute nothing themselves: they have traits, types

@@ -3,15 +3,15 @@
 import itertools
 
 import pytest
-from approval import Requests
-from balancer import Balancer
-from builds import FIPS, ORDINARY
-from nitro import Nitro
-from node import OTHER_REGION, Server
-from regions import Connected, replicated
-from releases import RELEASES
-from sealing import NO_FILE, PASSPHRASE, initialise, start_sealed, unformed, unseal
-from upgrade_runs import Load, replace, run
+from support.approval import Requests
+from support.balancer import Balancer
+from long.fips.builds import FIPS, ORDINARY
+from support.nitro import Nitro
+from support.node import OTHER_REGION, Server
+from support.regions import Connected, replicated
+from support.releases import RELEASES
+from support.sealing import NO_FILE, PASSPHRASE, initialise, start_sealed, unformed, unseal
+from upgrades.upgrade_runs import Load, replace, run
 
 BOTH_WAYS = pytest.mark.parametrize(
     ("first", "second"), [(ORDINARY, FIPS), (FIPS, ORDINARY)], ids=["to FIPS", "from FIPS"]

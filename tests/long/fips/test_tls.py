@@ -3,8 +3,8 @@
 import subprocess
 
 import pytest
-from builds import FIPS, ORDINARY
-from sealing import unformed
+from long.fips.builds import FIPS, ORDINARY
+from support.sealing import unformed
 
 APPROVED = [
     "-tls1_3 -ciphersuites TLS_AES_256_GCM_SHA384 -groups P-256",

@@ -13,7 +13,7 @@ import time
 import urllib.parse
 import urllib.request
 
-from oidc import certified
+from support.oidc import certified
 
 PASSWORD = "only-for-this-test"
 GROUPS_OF = {"ada": ["/guests", "/officers"], "eve": ["/guests/officers"], "bob": []}

@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from keycloak import Keycloak
-from node import ACCOUNT, REGION, binary, clean_environment, serving
-from pages import blocks
+from long.keycloak.keycloak import Keycloak
+from support.node import ACCOUNT, REGION, binary, clean_environment, serving
+from support.pages import blocks
 
 
 class Recipe:

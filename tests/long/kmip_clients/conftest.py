@@ -3,8 +3,8 @@
 import dataclasses
 
 import pytest
-from kmip_site import enrol, key_id, site
-from vault_api import free_port, serving
+from protocols.kmip.kmip_site import enrol, key_id, site
+from support.vault_api import free_port, serving
 
 LISTEN = """listen {name}
   bind 127.0.0.1:{port}

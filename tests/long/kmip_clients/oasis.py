@@ -4,10 +4,10 @@ import datetime
 import re
 import time
 
-import ttlv
+from protocols.kmip import ttlv
 from kmip.core import enums
 from kmip.core.enums import Tags
-from ttlv import Item
+from protocols.kmip.ttlv import Item
 
 KINDS = (
     "Structure Integer LongInteger BigInteger Enumeration Boolean TextString ByteString DateTime "

@@ -5,12 +5,12 @@ import contextlib
 import json
 import subprocess
 
-import ports
+from support import ports
 import urllib3
 import yaml
-from certificates import Authority
-from node import eventually
-from pages import blocks
+from support.certificates import Authority
+from support.node import eventually
+from support.pages import blocks
 
 WIDGETS = "/apis/example.test/v1/widgets"
 SCHEMA = {"openAPIV3Schema": {"type": "object", "properties": {"secret": {"type": "string"}}}}

@@ -8,9 +8,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from api_server import ApiServer
-from cluster import running
-from plugin import Plugin
+from long.kubernetes.api_server import ApiServer
+from support.cluster import running
+from protocols.kubernetes.plugin import Plugin
 
 ENCRYPTED = b"k8s:enc:kms:v2:keystead:"
 NO_DATA_KEY = b"got unexpected nil transformer"

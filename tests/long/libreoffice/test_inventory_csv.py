@@ -3,7 +3,7 @@
 import subprocess
 import xml.etree.ElementTree as ET
 
-from node import serving
+from support.node import serving
 
 HOSTILE = [
     "=1+1",

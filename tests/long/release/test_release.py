@@ -9,9 +9,9 @@ import subprocess
 import tarfile
 
 import pytest
-from certificates import Authority
-from node import ROOT
-from vault_api import free_port, serving
+from support.certificates import Authority
+from support.node import ROOT
+from support.vault_api import free_port, serving
 
 BUILT = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}

@@ -1,8 +1,8 @@
 """A development node that serves the transit API."""
 
 import pytest
-from audit_trail import development_node
-from vault_api import Vault
+from support.audit_trail import development_node
+from support.vault_api import Vault
 
 
 @pytest.fixture

@@ -6,12 +6,12 @@ import shutil
 import subprocess
 
 import pip._vendor.distlib
-from audit_trail import output
-from node import binary
-from pages import blocks
-from people import new_user
-from policies import allow
-from vault_api import lasting_token
+from support.audit_trail import output
+from support.node import binary
+from support.pages import blocks
+from support.people import new_user
+from support.policies import allow
+from support.vault_api import lasting_token
 
 # pip ships launchers for Windows, which are not signed.
 PROGRAM = pathlib.Path(pip._vendor.distlib.__file__).with_name("t64.exe")

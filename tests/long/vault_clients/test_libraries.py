@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import sys
 
-from node import clean_environment
+from support.node import clean_environment
 
 # hvac's tests start a server of their own, and remove a mount together with its keys.
 BASE_CLASS = """

@@ -6,8 +6,8 @@ import os
 import pathlib
 import subprocess
 
-from node import clean_environment
-from vault_api import b64, migrate, openbao
+from support.node import clean_environment
+from support.vault_api import b64, migrate, openbao
 
 CIPHERS = ["aes256-gcm96", "aes128-gcm96", "chacha20-poly1305"]
 SIGNERS = ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "ed25519", "rsa-2048", "rsa-3072", "rsa-4096"]

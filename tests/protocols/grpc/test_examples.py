@@ -7,12 +7,12 @@ import subprocess
 import venv
 
 import pytest
-from certificates import Authority
-from node import ROOT, Server, binary
-from oidc import AUDIENCE, Issuer
-from pages import blocks
-from policies import allow, policy, statement, text_of
-from sessions import new_role
+from support.certificates import Authority
+from support.node import ROOT, Server, binary
+from support.oidc import AUDIENCE, Issuer
+from support.pages import blocks
+from support.policies import allow, policy, statement, text_of
+from support.sessions import new_role
 
 EXAMPLES, PROTOS = ROOT / "examples/grpc", ROOT / "proto/client"
 # Packages are downloaded, and compiled.

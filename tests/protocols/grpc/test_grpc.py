@@ -7,16 +7,16 @@ import signal
 import time
 
 import grpc
-import http2
+from support import http2
 import pytest
 import urllib3
-from expect import ABSENT_ID, UUID, missing, no_such_key, pages
+from support.expect import ABSENT_ID, UUID, missing, no_such_key, pages
 from google.rpc import error_details_pb2
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_status import rpc_status
-from node import ACCOUNT
-from protos import PACKAGE, SERVICE, generated, message
+from support.node import ACCOUNT
+from support.protos import PACKAGE, SERVICE, generated, message
 
 BEARER = (("authorization", "Bearer test:test"),)
 

@@ -7,10 +7,10 @@ import ssl
 
 import grpc
 import pytest
-from certificates import Authority
-from node import ACCOUNT, OTHER_ACCOUNT, Server
-from policies import allow, policy, text_of
-from protos import PACKAGE, generated, message
+from support.certificates import Authority
+from support.node import ACCOUNT, OTHER_ACCOUNT, Server
+from support.policies import allow, policy, text_of
+from support.protos import PACKAGE, generated, message
 
 ANYWHERE = "rolesanywhere.amazonaws.com"
 URI = "aws:PrincipalTag/x509SAN/URI"

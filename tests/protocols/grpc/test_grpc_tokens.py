@@ -6,13 +6,13 @@ import time
 
 import grpc
 import pytest
-from certificates import Authority
-from iam_world import allow, fresh, policy
-from node import ACCOUNT, Server, serving
-from oidc import AUDIENCE, SUBJECT, Issuer
-from people import new_user
-from protos import PACKAGE, generated, message
-from sessions import assume, keys_of, new_role
+from support.certificates import Authority
+from support.iam_world import allow, fresh, policy
+from support.node import ACCOUNT, Server, serving
+from support.oidc import AUDIENCE, SUBJECT, Issuer
+from support.people import new_user
+from support.protos import PACKAGE, generated, message
+from support.sessions import assume, keys_of, new_role
 
 UNAUTHENTICATED = "UNAUTHENTICATED"
 

@@ -3,7 +3,7 @@
 import uuid
 
 import pytest
-from kmip_site import enrol, site
+from protocols.kmip.kmip_site import enrol, site
 
 
 @pytest.fixture(scope="session")

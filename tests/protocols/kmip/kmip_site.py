@@ -8,13 +8,13 @@ import pathlib
 import signal
 import subprocess
 
-import ports
-from audit_trail import keystead, output
-from cluster import running
+from support import ports
+from support.audit_trail import keystead, output
+from support.cluster import running
 from kmip.pie.client import ProxyKmipClient
-from node import ACCOUNT, clean_environment, eventually
-from ttlv import Connection
-from vault_api import is_listening
+from support.node import ACCOUNT, clean_environment, eventually
+from protocols.kmip.ttlv import Connection
+from support.vault_api import is_listening
 
 PYKMIP_SERVER = """[server]
 hostname=127.0.0.1

@@ -5,8 +5,8 @@ import os
 import random
 
 from kmip.core import enums
-from kmip_site import enrol, site
-from ttlv import Refusal, attribute, identifier, item, name
+from protocols.kmip.kmip_site import enrol, site
+from protocols.kmip.ttlv import Refusal, attribute, identifier, item, name
 
 REQUESTS = int(os.environ.get("KEYSTEAD_KMIP_REQUESTS", "500"))
 COMPROMISE = item("REVOCATION_REASON_CODE", enums.RevocationReasonCode.KEY_COMPROMISE)

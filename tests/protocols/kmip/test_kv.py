@@ -6,7 +6,7 @@ import uuid
 import hvac
 import pytest
 from hvac import exceptions
-from kmip_site import done, enrol, enrol_mount, key_id, run
+from protocols.kmip.kmip_site import done, enrol, enrol_mount, key_id, run
 
 
 class Mount:

@@ -3,10 +3,10 @@
 import os
 
 import pytest
-import ttlv
+from protocols.kmip import ttlv
 from kmip.core import enums
-from kmip_site import enrol, site
-from ttlv import Refusal, aes_key, attribute, identifier, item, message, name, result
+from protocols.kmip.kmip_site import enrol, site
+from protocols.kmip.ttlv import Refusal, aes_key, attribute, identifier, item, message, name, result
 
 NEXT = enums.BatchErrorContinuationOption
 

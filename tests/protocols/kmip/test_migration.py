@@ -3,8 +3,8 @@
 import pytest
 from kmip.core import enums
 from kmip.pie import objects
-from kmip_site import pykmip_server, run
-from ttlv import Refusal, identifier, name
+from protocols.kmip.kmip_site import pykmip_server, run
+from protocols.kmip.ttlv import Refusal, identifier, name
 
 AES = enums.CryptographicAlgorithm.AES
 

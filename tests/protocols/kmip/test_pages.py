@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 from kmip.core import enums
-from kmip_site import Client, pykmip_server, site
-from node import ACCOUNT, binary
-from pages import blocks
+from protocols.kmip.kmip_site import Client, pykmip_server, site
+from support.node import ACCOUNT, binary
+from support.pages import blocks
 
 
 def test_the_commands_of_the_manual(tmp_path):

@@ -8,8 +8,8 @@ import tempfile
 import grpc
 from google.protobuf import descriptor_pb2, message_factory
 from grpc_tools import protoc
-from node import ROOT, Process, binary
-from people import iam_of, new_user, put_policy, unique_name
+from support.node import ROOT, Process, binary
+from support.people import iam_of, new_user, put_policy, unique_name
 
 
 @functools.cache

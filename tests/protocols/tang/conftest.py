@@ -3,8 +3,8 @@
 import uuid
 
 import pytest
-from cluster import running
-from tang_site import enrol, gateway_of
+from support.cluster import running
+from protocols.tang.tang_site import enrol, gateway_of
 
 
 @pytest.fixture(scope="session")

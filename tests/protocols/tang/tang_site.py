@@ -8,12 +8,12 @@ import json
 import pathlib
 import subprocess
 
-import ports
+from support import ports
 import urllib3
-from audit_trail import output
+from support.audit_trail import output
 from cryptography.hazmat.primitives.asymmetric import ec
-from node import binary, clean_environment, eventually
-from vault_api import is_listening
+from support.node import binary, clean_environment, eventually
+from support.vault_api import is_listening
 
 TANGD = "/usr/libexec/tangd"
 QUICK_PASSPHRASE = "--pbkdf pbkdf2 --pbkdf-force-iterations 1000"

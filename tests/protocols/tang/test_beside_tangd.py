@@ -7,10 +7,10 @@ import random
 import subprocess
 import uuid
 
-import ports
+from support import ports
 import pytest
-from audit_trail import output
-from tang_site import (
+from support.audit_trail import output
+from protocols.tang.tang_site import (
     TANGD,
     Disk,
     decode,

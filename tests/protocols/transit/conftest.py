@@ -3,11 +3,11 @@
 import uuid
 
 import pytest
-from audit_trail import development_node
-from cluster import running
-from node import ACCOUNT
-from sign_in import ISSUER, register
-from vault_api import Vault, openbao
+from support.audit_trail import development_node
+from support.cluster import running
+from support.node import ACCOUNT
+from protocols.transit.sign_in import ISSUER, register
+from support.vault_api import Vault, openbao
 
 
 @pytest.fixture(scope="module")

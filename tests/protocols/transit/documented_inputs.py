@@ -2,7 +2,7 @@
 
 import hashlib
 
-from vault_api import b64
+from support.vault_api import b64
 
 # Both have the length of a digest, so they are also valid with `prehashed`.
 FIRST, SECOND = (b64(hashlib.sha256(text).digest()) for text in (b"first", b"second"))

@@ -2,10 +2,10 @@
 
 import json
 
-from node import ACCOUNT
-from oidc import AUDIENCE, SUBJECT, Issuer
-from people import iam_of, unique_name
-from policies import allow, policy
+from support.node import ACCOUNT
+from support.oidc import AUDIENCE, SUBJECT, Issuer
+from support.people import iam_of, unique_name
+from support.policies import allow, policy
 
 ISSUER = Issuer("https://kubernetes.example")
 FOR_TOKENS = {

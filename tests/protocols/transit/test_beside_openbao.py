@@ -4,7 +4,7 @@ import collections
 import os
 import random
 
-from vault_api import b64
+from support.vault_api import b64
 
 REQUESTS = int(os.environ.get("KEYSTEAD_TRANSIT_REQUESTS", "1000"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))

@@ -8,15 +8,15 @@ import json
 import re
 
 import pytest
-from cluster import running
-from documented_inputs import HARMLESS, HEADERS, PARAMETERS, UNSUPPORTED
-from node import ACCOUNT
-from oidc import AUDIENCE
-from people import new_user
-from policies import allow
-from sign_in import FOR_TOKENS, ISSUER, new_role, register
-from valid_requests import SIGNERS, Server
-from vault_api import Vault, lasting_token, openbao
+from support.cluster import running
+from protocols.transit.documented_inputs import HARMLESS, HEADERS, PARAMETERS, UNSUPPORTED
+from support.node import ACCOUNT
+from support.oidc import AUDIENCE
+from support.people import new_user
+from support.policies import allow
+from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role, register
+from protocols.transit.valid_requests import SIGNERS, Server
+from support.vault_api import Vault, lasting_token, openbao
 
 VARIANTS = {
     "datakey": ["plaintext", "wrapped"],

@@ -6,11 +6,11 @@ import json
 import uuid
 
 import pytest
-from audit_trail import keystead, output
+from support.audit_trail import keystead, output
 from botocore.exceptions import ClientError
-from people import new_user
-from policies import allow
-from vault_api import Vault, b64, lasting_token, migrate
+from support.people import new_user
+from support.policies import allow
+from support.vault_api import Vault, b64, lasting_token, migrate
 
 DATA = b64(b"the data")
 SIGNERS = ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "ed25519", "rsa-2048"]

@@ -2,10 +2,10 @@
 
 import hvac
 import pytest
-from node import OTHER_ACCOUNT
-from people import new_user
-from policies import allow
-from vault_api import Vault, lasting_token
+from support.node import OTHER_ACCOUNT
+from support.people import new_user
+from support.policies import allow
+from support.vault_api import Vault, lasting_token
 
 
 def test_a_declared_mount_serves_on_every_node_until_it_is_removed(cluster):

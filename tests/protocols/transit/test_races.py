@@ -7,11 +7,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cluster import running
-from node import ACCOUNT
-from people import new_user
-from policies import allow
-from vault_api import Vault, b64, lasting_token
+from support.cluster import running
+from support.node import ACCOUNT
+from support.people import new_user
+from support.policies import allow
+from support.vault_api import Vault, b64, lasting_token
 
 RACES = int(os.environ.get("KEYSTEAD_TRANSIT_RACES", "60"))
 

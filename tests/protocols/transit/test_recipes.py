@@ -4,12 +4,12 @@ import os
 import pathlib
 import subprocess
 
-from node import ACCOUNT, clean_environment, eventually
-from pages import blocks
-from people import new_user
-from policies import allow
-from sign_in import FOR_TOKENS, ISSUER, new_role
-from vault_api import Vault, free_port, serving
+from support.node import ACCOUNT, clean_environment, eventually
+from support.pages import blocks
+from support.people import new_user
+from support.policies import allow
+from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role
+from support.vault_api import Vault, free_port, serving
 
 PAGE = "docs/use/transit-recipes.md"
 

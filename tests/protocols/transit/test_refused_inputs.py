@@ -5,12 +5,12 @@ import json
 import re
 
 import pytest
-from audit_trail import lookup, records_in
-from documented_inputs import ANN, BOB_AND_ANN, FIRST
-from node import OTHER_ACCOUNT
-from policies import allow, deny, policy, statement
-from test_transit_guards import as_user, metadata, records
-from vault_api import migrate, openbao
+from support.audit_trail import lookup, records_in
+from protocols.transit.documented_inputs import ANN, BOB_AND_ANN, FIRST
+from support.node import OTHER_ACCOUNT
+from support.policies import allow, deny, policy, statement
+from protocols.transit.test_transit_guards import as_user, metadata, records
+from support.vault_api import migrate, openbao
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import collections
 import os
 import random
 
-from vault_api import b64
+from support.vault_api import b64
 
 SEQUENCES = int(os.environ.get("KEYSTEAD_TRANSIT_SEQUENCES", "100"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))

@@ -5,12 +5,12 @@ import pathlib
 
 import hvac
 import pytest
-from audit_trail import in_file
-from node import ACCOUNT, OTHER_ACCOUNT
-from people import iam_of, new_user
-from policies import allow
-from sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
-from vault_api import Vault
+from support.audit_trail import in_file
+from support.node import ACCOUNT, OTHER_ACCOUNT
+from support.people import iam_of, new_user
+from support.policies import allow
+from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
+from support.vault_api import Vault
 
 RANDOM = "random/8"
 

@@ -7,11 +7,11 @@ import subprocess
 import uuid
 
 import pytest
-from people import new_user
-from policies import allow, policy, statement
-from test_migration import decrypts, encrypt, plan_of, shell_of
-from test_vault_versions import add_versions
-from vault_api import Vault, lasting_token, migrate, migrate_command
+from support.people import new_user
+from support.policies import allow, policy, statement
+from protocols.transit.test_migration import decrypts, encrypt, plan_of, shell_of
+from protocols.transit.test_vault_versions import add_versions
+from support.vault_api import Vault, lasting_token, migrate, migrate_command
 
 
 @pytest.fixture

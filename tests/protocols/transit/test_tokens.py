@@ -5,13 +5,13 @@ import subprocess
 import time
 
 import pytest
-from audit_trail import in_file, keystead
-from cluster import running
-from node import ACCOUNT, binary, eventually
-from people import iam_of, new_user
-from policies import allow, deny, policy
-from sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
-from vault_api import Vault, lasting_token
+from support.audit_trail import in_file, keystead
+from support.cluster import running
+from support.node import ACCOUNT, binary, eventually
+from support.people import iam_of, new_user
+from support.policies import allow, deny, policy
+from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
+from support.vault_api import Vault, lasting_token
 
 RANDOM, SELF = "random/8", "/auth/token/lookup-self"
 

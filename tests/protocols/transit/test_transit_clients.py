@@ -9,8 +9,8 @@ import hvac
 import pytest
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding
-from node import clean_environment, eventually
-from vault_api import Vault, b64, free_port, serving
+from support.node import clean_environment, eventually
+from support.vault_api import Vault, b64, free_port, serving
 
 
 @pytest.fixture

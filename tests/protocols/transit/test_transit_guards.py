@@ -8,13 +8,13 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from audit_trail import development_node, in_file
-from memory_limit import peak
-from node import OTHER_ACCOUNT, binary
-from people import new_user
-from policies import allow
+from support.audit_trail import development_node, in_file
+from support.memory_limit import peak
+from support.node import OTHER_ACCOUNT, binary
+from support.people import new_user
+from support.policies import allow
 from urllib3.exceptions import ProtocolError
-from vault_api import Vault, b64, lasting_token
+from support.vault_api import Vault, b64, lasting_token
 
 LONGEST, DATA = 640 << 10, b64(b"the secret data")
 

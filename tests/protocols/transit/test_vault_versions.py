@@ -6,16 +6,16 @@ import os
 import struct
 
 import pytest
-from audit_trail import in_file
+from support.audit_trail import in_file
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from importing import wrap
-from node import ACCOUNT, Server, serving
-from people import new_user
-from policies import allow, deny, policy, statement
-from releases import RELEASES
-from reviewing import reviewed
-from test_migration import DATA, decrypts, encrypt
-from vault_api import Vault, b64, lasting_token, migrate
+from support.importing import wrap
+from support.node import ACCOUNT, Server, serving
+from support.people import new_user
+from support.policies import allow, deny, policy, statement
+from support.releases import RELEASES
+from support.reviewing import reviewed
+from protocols.transit.test_migration import DATA, decrypts, encrypt
+from support.vault_api import Vault, b64, lasting_token, migrate
 
 ADD = "kms:AddVaultVersions"
 IMPORTING = ["kms:Describe*", "kms:Get*", "kms:Import*"]

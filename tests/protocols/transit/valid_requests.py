@@ -14,7 +14,7 @@ import urllib3
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, utils
-from documented_inputs import ANN, BOB, BOB_AND_ANN, FIRST, SECOND
+from protocols.transit.documented_inputs import ANN, BOB, BOB_AND_ANN, FIRST, SECOND
 
 Json = dict[str, Any]
 SIGNERS = {"ec": "ecdsa-p256", "ed": "ed25519", "rsa": "rsa-2048"}

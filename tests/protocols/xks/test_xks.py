@@ -14,14 +14,14 @@ import pytest
 import trustme
 import urllib3
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from expect import ABSENT_ID, refused_saying
-from key_stores import ENDPOINT, Store, decrypt, encrypt, external
-from node import Process, binary, eventually, serving
-from people import iam_of, new_user
-from policies import allow
-from ports import take
-from walk_world import EXTERNAL, MAC, MATERIALS, Account
-from xks_proxy import (
+from support.expect import ABSENT_ID, refused_saying
+from support.key_stores import ENDPOINT, Store, decrypt, encrypt, external
+from support.node import Process, binary, eventually, serving
+from support.people import iam_of, new_user
+from support.policies import allow
+from support.ports import take
+from support.walk_world import EXTERNAL, MAC, MATERIALS, Account
+from support.xks_proxy import (
     CDIV,
     CREDENTIALS,
     PARTS,

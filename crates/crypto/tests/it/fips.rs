@@ -1,4 +1,4 @@
-//! The FIPS module's indicator for what a node does outside requests. `tests/conformance/test_fips.py`
+//! The FIPS module's indicator for what a node does outside requests. `tests/server/test_fips.py`
 //! has the requests.
 
 use keystead_crypto::fips::{Service, Watch};

@@ -35,7 +35,7 @@ impl Network {
     pub fn new(node_count: usize) -> Result<Self> {
         ensure!(
             run_ip(&["-oneline", "link"])?.lines().count() == 1,
-            "this changes networks and is started by `in_own_network` of scripts/lib.sh only, as \
+            "this changes networks and is started by `in_own_network` of scripts/lib/common.sh only, as \
              scripts/chaos does"
         );
         run_ip(&["link", "add", BRIDGE, "type", "bridge"])?;

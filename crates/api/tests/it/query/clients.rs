@@ -1,4 +1,4 @@
-//! Forms as botocore sends them, and responses that `tests/conformance/test_iam_wire.py` reads with
+//! Forms as botocore sends them, and responses that `tests/identity/test_iam_wire.py` reads with
 //! botocore. Both are kept in `data`. `KEYSTEAD_BLESS=1` accepts changed responses.
 
 use std::path::Path;
