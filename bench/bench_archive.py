@@ -14,8 +14,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from support import archive_sites
-from support import object_store
+from support import archive_sites, object_store
 from support.node import binary, clean_environment
 
 CONNECTIONS = 32

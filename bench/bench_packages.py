@@ -13,6 +13,7 @@ import tempfile
 import time
 import urllib.request
 
+from packager.release import Release
 from support.containers import (
     FORMS,
     Machine,
@@ -24,7 +25,6 @@ from support.containers import (
     stop_image,
 )
 from support.node import clean_environment, signed
-from packager.release import Release
 
 ROUNDS = 5
 IDLE_SECONDS = 6

@@ -10,8 +10,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from support import archive_sites
 import slow_bucket
+from support import archive_sites
 from support.node import binary, clean_environment
 
 DAYS = 7

@@ -9,11 +9,10 @@ import json
 import time
 from collections.abc import Iterator
 
-from support import ber
 import cbor2
-from support import nitro
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from support import ber, nitro
 
 # As in targets/jwt.rs.
 NOW = 1_800_000_000

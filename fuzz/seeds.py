@@ -4,7 +4,7 @@
     seeds.py FOLDER
 
 makes FOLDER/seeds/TARGET with a file per seed, and where seeds have words, FOLDER/TARGET.dict with
-them. Needs tests/conformance in PYTHONPATH, and its requirements.
+them. Needs tests/ in PYTHONPATH, and its requirements.
 """
 
 import json

@@ -3,7 +3,8 @@
 import contextlib
 import datetime
 import functools
-import zlib
+import os
+import sys
 
 import botocore.auth
 import botocore.compat
@@ -12,10 +13,12 @@ import pytest
 from support.cluster import running
 from support.in_turn import InTurn
 from support.key_stores import Backends
-from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node, features, serving
+from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION
+from support.node import Node, features, kill_launched, serving
+from support.plugins.against_cluster import IN_TURN, NODES
 from support.regions import Connected
 
-pytest_plugins = ["declaring", "needs", "share", "temporary"]
+pytest_plugins = ["support.declaring"]
 
 ACCOUNTS = [
     argument
@@ -23,82 +26,52 @@ ACCOUNTS = [
     for argument in ("--account", f"{account}:{key}:{secret}")
 ]
 REGIONS = ["--region", REGION, "--region", OTHER_REGION]
-# Where a run against a cluster tests.
-IN_TURN = "in-turn"
-NODES = ["node-1", "node-2", "node-3"]
-LEFT_OUT = pytest.StashKey()
 
 
-def pytest_addoption(parser):
-    parser.addoption(
-        "--cluster",
-        choices=["one", "all"],
-        help="test a cluster in the place of a keystead dev: each request goes to the next of three "
-        "nodes (one); or the same, and each node alone before (all)",
-    )
+def pytest_configure(config):
+    # The programs of this Python's packages, such as `aws` and `bao`. A script `within` sets its own.
+    if not config.option.exchange:
+        os.environ["PATH"] = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
 
 
-def pytest_generate_tests(metafunc):
-    which = metafunc.config.getoption("cluster")
-    if which and "node" in metafunc.fixturenames:
-        one = [NODES[zlib.crc32(metafunc.module.__name__.encode()) % len(NODES)]]
-        places = NODES if which == "all" else []
-        if metafunc.definition.get_closest_marker("one_node"):
-            places = one
-        elif has_channel(metafunc):
-            # A channel leads to one node.
-            places = places or one
-        else:
-            places = [*places, IN_TURN]
-        metafunc.parametrize("node", places, indirect=True, scope="session")
+@pytest.fixture(scope="module", autouse=True)
+def no_node_outlives_its_file():
+    yield
+    kill_launched()
 
 
-def has_channel(metafunc):
-    return "channels" in metafunc.fixturenames
-
-
-def pytest_collection_modifyitems(config, items):
-    """Leaves out, of a run against a cluster, what is about `keystead dev` or about nodes that a
-    test starts itself."""
-    if config.getoption("cluster"):
-        left_out = [item for item in items if why_left_out(item)]
-        items[:] = [item for item in items if not why_left_out(item)]
-        config.hook.pytest_deselected(items=left_out)
-        reasons = {item.nodeid.partition("[")[0]: why_left_out(item) for item in left_out}
-        config.stash[LEFT_OUT] = [f"left out: {name}: {why}" for name, why in reasons.items()]
-
-
-def why_left_out(item):
-    if "node" not in item.fixturenames:
-        return "it calls no node, or one of its own"
-    marker = item.get_closest_marker("dev")
-    return marker and marker.args[0]
-
-
-def pytest_report_collectionfinish(config):
-    """With `--collect-only`: what is left out, and why."""
-    return config.stash.get(LEFT_OUT, []) if config.option.collectonly else []
-
-
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def backends(tmp_path_factory):
     return Backends(tmp_path_factory.mktemp("backends"))
 
 
-@pytest.fixture(scope="session")
-def cluster(backends):
+@pytest.fixture(scope="module")
+def cluster():
+    """A cluster that the tests of a file share; each leaves it whole."""
+    with running() as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def connected_cluster(backends):
     """The three nodes of a run against a cluster, which is connected with another Region."""
     with running(backends.settings) as cluster, running(region=OTHER_REGION, size=1) as other:
         Connected(cluster, other).connect()
         yield cluster
 
 
-@pytest.fixture(scope="session")
-def node(request, backends):
-    """One node in memory with two accounts and two Regions; the tests share it. In a run against
+@pytest.fixture(scope="module")
+def place_of_node(request):
+    """Where in a cluster a test is repeated; None for the development node."""
+    return getattr(request, "param", None)
+
+
+@pytest.fixture(scope="module")
+def node(request, backends, place_of_node):
+    """One node in memory with two accounts and two Regions; the tests of a file share it. Against
     a cluster a node of that, with the same accounts, or all of them in turn."""
-    if place := getattr(request, "param", None):
-        nodes = request.getfixturevalue("cluster").nodes
+    if place := place_of_node:
+        nodes = request.getfixturevalue("connected_cluster").nodes
         yield InTurn(nodes) if place == IN_TURN else nodes[NODES.index(place)]
         return
     node = Node(["--ephemeral", "--config", backends.file, *ACCOUNTS, *REGIONS]).start()
@@ -123,7 +96,7 @@ def durable_node(tmp_path):
         assert node.stop() == 0
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def server(tmp_path_factory):
     """One `keystead server` on the loopback, without TLS."""
     with serving(tmp_path_factory.mktemp("server")) as server:
@@ -145,18 +118,18 @@ def channels(node):
         yield channel
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def kms(node):
     return node.client()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def other_region(node):
     """The same account's client in the other Region."""
     return node.client(region=OTHER_REGION)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def other_account(node):
     return node.client(account=OTHER_ACCOUNT)
 

@@ -38,7 +38,8 @@ jobs:
       # The machines of tests/manual see only the root file system, and the home directory is a mount.
       KEYSTEAD_CACHE: /var/cache/keystead
       # As in .ci/run, so that all workflows can use one cache.
-      CARGO_PROFILE_DEV_DEBUG: "false"
+      CARGO_TARGET_DIR: /var/cache/keystead/target
+      CARGO_INCREMENTAL: "0"
     steps:
       # GitHub promises only 14 GB. A runner of your own would not get these toolchains back.
       - name: Free the disk of unused toolchains

@@ -5,11 +5,9 @@
 shopt -s inherit_errexit
 
 ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
-# Everything built or downloaded is kept outside the checkout, so that clones share it.
+# RocksDB and all that is downloaded are kept outside the checkout, so that clones share them.
 CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
-# Incremental builds would double the size of the cache. They pay only for those who edit the code.
-export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
+export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$ROOT/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
 # The tests run in other folders.
 for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
@@ -28,67 +26,44 @@ fail() {
   exit 1
 }
 
-# skipped REASON...: says that a check did not run. The closing table of scripts/test counts it.
-skipped() { printf 'skipped: %s\n' "$*" >&2; }
+# skipped REASON...: says that a check did not run. A strict run fails unless the reason is allowed.
+skipped() {
+  printf 'skipped: %s\n' "$*" >&2
+  [ -z "${KEYSTEAD_STRICT_TESTS:-}" ] || grep -qxF "$*" "$ROOT/tests/allowed-skips.txt" ||
+    fail "tests/allowed-skips.txt does not allow this skip"
+}
+
+# skip REASON...: ends a script that cannot run on this machine.
+skip() {
+  skipped "$@"
+  exit 3
+}
 
 . "$ROOT/scripts/lib/system.sh"
 . "$ROOT/scripts/lib/toolchain.sh"
 . "$ROOT/scripts/lib/sample.sh"
 choose_toolchain
 
-# cargo ARGUMENT...: Cargo, which links the RocksDB that is compiled once for this machine. Not with
-# `exec`, which would call Cargo itself.
-cargo() {
-  local exports
-  case "${1:-}" in
-    build | clippy | test)
-      exports="$("$ROOT/scripts/rocksdb")"
-      eval "$exports"
-      forget_other_checkouts
-      ;;
-  esac
-  command cargo "$@"
-}
+# cargo_in FOLDER ARGUMENT...: Cargo reads .cargo/config.toml only if it is started in the checkout.
+cargo_in() { env --chdir="$1" cargo "${@:2}"; }
 
-# forget_other_checkouts: Cargo takes the crates of two checkouts for the same ones, and only compares
-# the times of their files: it would link what another checkout compiled later.
-forget_other_checkouts() {
-  local folder="${CARGO_BUILD_BUILD_DIR:-$CARGO_TARGET_DIR}" last
-  last="$folder/checkout"
-  [ "$(cat "$last" 2>/dev/null)" != "$ROOT" ] || return 0
-  rm -rf "$folder"/{,*-linux-gnu/}*/.fingerprint/keystead*
-  mkdir -p "$folder"
-  printf '%s\n' "$ROOT" >"$last"
-}
-
-# The program with a clock that tests can move, the checks, and the tests of the crates have the same
-# features, so that everything is compiled once.
-TESTED=(--manifest-path "$ROOT/Cargo.toml" --workspace --features test-clock)
-# A first try needs no seal in another KMS, and that takes a third of the time. The second crate gives the
-# outside crates the features that they have in the tests, which then reuse them.
-QUICKSTART=(--manifest-path "$ROOT/Cargo.toml" -p keystead -p keystead-shared-features --no-default-features)
-
-# build_tested: builds the program and the checks, unless KEYSTEAD_BIN and KEYSTEAD_HARNESS name some
-# that are built.
+# build_tested: builds the program and the checks, and exports KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both
+# name some that are built.
 build_tested() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
   [ -z "${KEYSTEAD_BIN:-}${KEYSTEAD_HARNESS:-}" ] ||
     say "building, because only one of KEYSTEAD_BIN and KEYSTEAD_HARNESS is set"
-  # It is the examples that bring in the features that the tests have.
-  cargo build "${TESTED[@]}" --bins --examples
+  cargo_in "$ROOT" build --bins --examples
+  KEYSTEAD_BIN="$(binary)" KEYSTEAD_HARNESS="$(harness)"
+  export KEYSTEAD_BIN KEYSTEAD_HARNESS
 }
 
-# build_checked: builds the program and the checks for long runs: optimised, with assertions. Exports
-# KEYSTEAD_BIN and KEYSTEAD_HARNESS: copies, which the next build does not replace under a run.
+# build_checked: like build_tested, for long runs: optimised, with assertions.
 build_checked() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
-  local levels folder="$CARGO_TARGET_DIR/checked"
-  mapfile -t levels < <(sed -n 's/^\(\(keystead.*\|openraft\).opt-level\) = 0$/--config=profile.dev.package.\1=1/p' \
-    "$ROOT/Cargo.toml")
-  CARGO_INCREMENTAL=0 cargo build "${TESTED[@]}" --bins --examples "${levels[@]}"
-  install -D --target-directory="$folder" "$CARGO_TARGET_DIR"/debug/keystead{,-harness}
-  export KEYSTEAD_BIN="${KEYSTEAD_BIN:-$folder/keystead}"
-  export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$folder/keystead-harness}"
+  cargo_in "$ROOT" build --profile checked --bins --examples
+  export KEYSTEAD_BIN="${KEYSTEAD_BIN:-$CARGO_TARGET_DIR/checked/keystead}"
+  export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/checked/keystead-harness}"
 }
 
 # binary: the path of the program that is tested.
@@ -100,8 +75,9 @@ build_for_use() {
   [ -z "${KEYSTEAD_BIN:-}" ] || return 0
   need "$PROGRAMS_OF_BUILD"
   need_toolchain
-  say "building; that takes 10 to 20 minutes the first time"
-  cargo build "${QUICKSTART[@]}"
+  say "building; that takes 5 to 15 minutes the first time"
+  # The default features only add AWS's SDK, which a first try does not need.
+  cargo_in "$ROOT" build --bin keystead --no-default-features
 }
 
 # harness: the path of the program with the checks.
@@ -120,15 +96,15 @@ broken_copy() {
 }
 
 # build_broken DEFECT [ARGUMENT...]: builds a program and checks that break a promise, and prints their
-# folder. ARGUMENTs go to Cargo in place of the features that tests have.
+# folder. ARGUMENTs go to Cargo in place of `--bins --examples`.
 build_broken() {
   local defect="$1" copy target="$CACHE/broken/target"
   shift
-  [ $# -gt 0 ] || set -- --workspace --features test-clock --bins --examples
+  [ $# -gt 0 ] || set -- --bins --examples
   copy="$(broken_copy "$defect")"
   # Cargo would take the crates of another copy for these.
   rm -rf "$target"/*/.fingerprint/keystead*
-  CARGO_TARGET_DIR="$target" cargo build --manifest-path "$copy/Cargo.toml" "$@" >&2
+  CARGO_TARGET_DIR="$target" cargo_in "$copy" build "$@" >&2
   mkdir -p "$copy/built"
   find "$target" -maxdepth 2 -name 'keystead*' -type f -perm -u+x -newer "$copy/Cargo.toml" \
     -exec cp {} "$copy/built/" \;
@@ -172,7 +148,10 @@ python_venv() { installed "$CACHE/venv-$(hash_of "$1")" "${1#"$ROOT/"}" make_ven
 
 make_venv() {
   need_python
-  python3 -m venv "$2"
+  # The system's Python is built with optimisations, which that of a version manager often lacks.
+  local python=/usr/bin/python3
+  "$python" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=python3
+  "$python" -m venv "$2"
   "$2/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1"
   "$2/bin/pip" check
 }
@@ -183,6 +162,7 @@ node_modules() {
 }
 
 npm_install() {
+  need npm:npm
   install -D --mode=644 --target-directory="$2" "$1"/{package.json,package-lock.json,.npmrc}
   (cd "$2" && npm ci --silent --ignore-scripts)
 }
@@ -197,6 +177,7 @@ conda_environment() {
 maven_dependencies() { installed "$CACHE/clients-$(hash_of "$1")" "${1#"$ROOT/"}" copy_dependencies "$1"; }
 
 copy_dependencies() {
+  need "$JAVA"
   mvn --batch-mode --quiet --file "$1" -DoutputDirectory="$2" \
     org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
 }
@@ -212,32 +193,31 @@ use_helm() {
   PATH="$folder:$PATH"
 }
 
-# The tests of conformance and cluster that no other part runs: see tests/support/plugins/needs.py.
-BASIC_TESTS=(-m 'not (root or release or sdk or ansible or slow)')
+# python_source NAME VERSION SHA256: prints the folder with the unpacked source distribution of a package.
+python_source() { installed "$CACHE/source-$1-$2" "the source of $1" fetch_python_source "$@"; }
 
-# run_suite [--as-root] FOLDER ARGUMENT...: runs pytest in tests/conformance or tests/cluster.
-run_suite() {
-  local prefix=() venv
-  [ "$1" != --as-root ] || { prefix=(test_as_root) && shift; }
-  venv="$(python_venv "$ROOT/tests/requirements.txt")"
-  build_tested
-  (
-    cd "$ROOT/tests/$1"
-    KEYSTEAD_BIN="$(binary)" KEYSTEAD_HARNESS="$(harness)" \
-      KEYSTEAD_CUT_MUTATIONS="${KEYSTEAD_CUT_MUTATIONS:-100}" "${prefix[@]}" "$venv/bin/python" -m pytest \
-      ${KEYSTEAD_REPORTS:+"--junitxml=$KEYSTEAD_REPORTS/$1.xml"} "${@:2}"
-  )
+fetch_python_source() {
+  local archive="$4/${1//-/_}-$2.tar.gz"
+  run_python pip download --quiet --disable-pip-version-check --no-deps --no-binary "$1" --dest "$4" "$1==$2"
+  printf '%s  %s\n' "$3" "$archive" | sha256sum --check --quiet
+  tar -xzf "$archive" -C "$4" --strip-components=1
 }
 
-# build_sdk_clients: installs and builds the clients of the tests marked `sdk`, and exports where they are.
-build_sdk_clients() {
-  need "${PROGRAMS_OF[sdks]}"
-  KEYSTEAD_JS="$(node_modules "$ROOT/tests/clients/sdks/js")"
-  # Its own target folder: what it is built with is none of the product's business.
-  local rust="$CARGO_TARGET_DIR/conformance-rust"
-  CARGO_TARGET_DIR="$rust" cargo build --locked --manifest-path "$ROOT/tests/clients/sdks/rust/Cargo.toml"
-  export KEYSTEAD_JS KEYSTEAD_RUST_STORY="$rust/debug/conformance-rust-sdk" \
-    KEYSTEAD_OBJECT_STORE="$rust/debug/object-store"
+# run_python MODULE ARGUMENT...: runs a module of tests/ or bench/ in the Python environment of the tests.
+run_python() {
+  local venv
+  venv="$(python_venv "$ROOT/tests/requirements.txt")"
+  PATH="$venv/bin:$PATH" PYTHONPATH="$ROOT/tests:$ROOT/bench:$ROOT/scripts" python -P -m "$@"
+}
+
+# run_pytest ARGUMENT...: builds the program, and runs pytest in tests/. A caller whose clients conflict with the
+# usual environment names its own file in REQUIREMENTS.
+run_pytest() {
+  local venv
+  venv="$(python_venv "${REQUIREMENTS:-$ROOT/tests/requirements.txt}")"
+  build_tested
+  use_sample
+  env --chdir="$ROOT/tests" "$venv/bin/python" -m pytest "$@"
 }
 
 # has_commit COMMIT: whether this clone has it. A shallow clone or an archive does not.

@@ -30,18 +30,12 @@ clean_root() {
   printf '%s\n' "$file"
 }
 
-# with_engine PACKAGES ARGUMENT...: runs Python in tests/deploy/packages, beside a Docker engine that has no
-# network but its own. The status is 3 if the engine cannot run containers here.
+# with_engine PACKAGES COMMAND...: runs a command beside a Docker engine that has no network but its own.
+# The status is 3 if the engine cannot run containers here.
 with_engine() {
-  local packages="$1" venv clean
-  shift
+  local clean
   need "$ENGINE"
-  venv="$(python_venv "$ROOT/tests/deploy/packages/requirements.txt")"
   clean="$(clean_root)"
-  (
-    cd "$ROOT/tests/deploy/packages" || exit
-    in_own_network env HOME="$HOME" PATH="$venv/bin:$PATH:/usr/sbin" KEYSTEAD_CACHE="$CACHE" \
-      KEYSTEAD_PACKAGES="$packages" KEYSTEAD_IMAGE_DEBS="$IMAGE_DEBS" PYTHONDONTWRITEBYTECODE=1 \
-      PYTHONPATH=../conformance:../cluster:../manual:../../scripts ./engine "$clean" python "$@"
-  )
+  in_own_network env KEYSTEAD_CACHE="$CACHE" KEYSTEAD_PACKAGES="$1" KEYSTEAD_IMAGE_DEBS="$IMAGE_DEBS" \
+    "$ROOT/tests/deploy/packages/engine" "$clean" "${@:2}"
 }

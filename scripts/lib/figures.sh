@@ -1,14 +1,11 @@
 # shellcheck shell=bash
 # Helpers of the scripts that measure. Sourced after common.sh.
 
-# What is measured has the release profile, and never the feature test-clock.
-OPTIMISED=(--release --manifest-path "$ROOT/Cargo.toml" --workspace --exclude keystead-shared-features --bins)
-
 # build_optimised: builds the program and the checks with the release profile and exports
 # KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both name some that are built.
 build_optimised() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
-  cargo build "${OPTIMISED[@]}"
+  cargo_in "$ROOT" build --release --bins
   export KEYSTEAD_BIN="${KEYSTEAD_BIN:-$CARGO_TARGET_DIR/release/keystead}"
   export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/release/keystead-harness}"
 }

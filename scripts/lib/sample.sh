@@ -18,21 +18,5 @@ use_sample() {
   export KEYSTEAD_SEED
 }
 
-# one_of N: a number from 1 to N. Those of different Ns are independent, so all combinations occur.
-one_of() {
-  use_sample
-  echo $(($(number_of "$KEYSTEAD_SEED/$1") % $1 + 1))
-}
-
-# share N: one of N shares of the tests, as pytest's option --share takes it.
-share() { printf '%d/%d\n' "$(one_of "$1")" "$1"; }
-
-# share_of_files N FOLDER [FILE...]: the FILEs, and one of N shares of the other files of tests in FOLDER.
-share_of_files() {
-  local files=("$2"/test_*.py) at chosen=("${@:3}")
-  for ((at = $(one_of "$1") - 1; at < ${#files[@]}; at += $1)); do chosen+=("${files[at]##*/}"); done
-  printf '%s\n' "${chosen[@]}" | sort -u
-}
-
 # random_seed: a seed for a long run that is to be unlike the others.
 random_seed() { od -An -N4 -tu4 /dev/urandom | tr -d ' '; }

@@ -11,26 +11,24 @@ PROGRAMS_OF_TESTS="git:git python3:python3 venv:python3-venv openssl:openssl pgr
   softhsm2-util:softhsm2 pkcs11-tool:opensc tinyproxy:tinyproxy-bin faketime:faketime"
 ENGINE="dockerd:docker.io docker:docker-cli docker-compose:docker-compose debootstrap:debootstrap
   gpg-agent:gnupg ip:iproute2 curl:curl jq:jq"
-# What the parts of `scripts/test all` need besides.
+JAVA="javac:default-jdk-headless mvn:maven"
+# What the tests in a folder need besides, unless they are marked `core`.
 # shellcheck disable=SC2034
 declare -A PROGRAMS_OF=(
-  [lint-features]="$PROGRAMS_OF_FIPS"
-  [sdks]="node:nodejs npm:npm /usr/bin/aws:awscli"
-  [grpc]="node:nodejs npm:npm javac:default-jdk-headless mvn:maven"
-  [deploy]="curl:curl jq:jq"
-  [helm]="dpkg-deb:dpkg strip:binutils"
-  [monitoring]="prometheus:prometheus promtool:promtool"
-  [packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
-  [testcontainers]="$ENGINE javac:default-jdk-headless mvn:maven npm:npm"
+  [clients]="node:nodejs npm:npm /usr/bin/aws:awscli ip:iproute2 curl:curl jq:jq"
+  [cluster]="ip:iproute2"
   [console]="chromium:chromium npm:npm"
+  [deploy/helm]="dpkg-deb:dpkg strip:binutils"
+  [deploy/packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
+  [deploy/rendering]="curl:curl jq:jq"
+  [deploy/testcontainers]="$ENGINE $JAVA npm:npm"
   [manual]="ip:iproute2 curl:curl jq:jq"
-  [clients]="ip:iproute2 curl:curl jq:jq npm:npm"
-  [transit]="javac:default-jdk-headless mvn:maven"
-  [tang]="clevis-luks-bind:clevis-luks cryptsetup:cryptsetup-bin cracklib-check:cracklib-runtime
+  [monitoring]="prometheus:prometheus promtool:promtool"
+  [protocols/grpc]="node:nodejs npm:npm $JAVA"
+  [protocols/tang]="clevis-luks-bind:clevis-luks cryptsetup:cryptsetup-bin cracklib-check:cracklib-runtime
     /usr/libexec/tangd:tang socat:socat curl:curl jq:jq"
-  [syscalls]="strace:strace"
-  [revocation]="ip:iproute2"
-  [chaos]="ip:iproute2"
+  [protocols/transit]="$JAVA"
+  [server]="strace:strace"
 )
 # Not every distribution has these. Another package brings the program, or its test is skipped.
 OPTIONAL_PACKAGES=" awscli docker-cli promtool "
@@ -56,22 +54,18 @@ test_as_root() {
 # can_be_root: whether this user is root, or sudo makes it so.
 can_be_root() { [ "$(id -u)" = 0 ] || { command -v sudo >/dev/null && sudo true; }; }
 
-# need_root: ends a part as skipped unless it can be root.
+# need_root: ends a script as skipped unless it can be root.
 need_root() {
-  can_be_root && return
-  skipped "it needs root, and this user cannot use sudo"
-  exit 3
+  can_be_root || skip "it needs root, and this user cannot use sudo"
 }
 
 # can_isolate: whether this machine lets root make networks.
 can_isolate() { can_be_root && as_root unshare --net --mount --pid --fork true 2>/dev/null; }
 
-# need_networks: ends a part as skipped unless root can make networks.
+# need_networks: ends a script as skipped unless root can make networks.
 need_networks() {
   need_root
-  can_isolate && return
-  skipped "this machine does not let root make networks (unshare --net)"
-  exit 3
+  can_isolate || skip "this machine does not let root make networks (unshare --net)"
 }
 
 # in_own_network COMMAND...: runs a command as root with networks and processes of its own, which

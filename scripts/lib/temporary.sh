@@ -1,34 +1,36 @@
 # shellcheck shell=bash
 # Measures what tests keep in the temporary directory, which is memory on many systems. Sourced by scripts/test.
 
-# measure_folder FOLDER: prints the bytes that it takes every second, and once more when the input ends.
-measure_folder() {
-  local has_ended=
-  until [ -n "$has_ended" ]; do
-    # A status above 128 means that the time is over.
-    read -r -t 1 || [ $? -gt 128 ] || has_ended=1
-    # Files vanish while du counts.
-    du --summarize --block-size=1 "$1" 2>/dev/null | cut -f1 || true
-  done
+# Files vanish while du counts, so its status means nothing.
+megabytes_of() { du --summarize --block-size=1MB "$1" 2>/dev/null | cut -f1 || true; }
+
+# measure_folder FOLDER: prints its megabytes every few seconds, until the script ends.
+measure_folder() { while sleep 3 && kill -0 $$; do megabytes_of "$1"; done; }
+
+# use_temporary_folder: gives the rest of the script a temporary directory of its own, and measures it.
+use_temporary_folder() {
+  # The name is short, because the path of a Unix socket has at most 107 bytes.
+  TMPDIR="$(mktemp -d -t ks.XXX)"
+  export TMPDIR
+  # Some tests start a node as another account.
+  chmod 711 "$TMPDIR"
+  measure_folder "$TMPDIR" >"$TMPDIR/sizes" 2>/dev/null &
+  MEASURING=$!
+  trap leave_temporary_folder EXIT
 }
 
-# in_temporary_folder SIZES COMMAND...: runs a command with a temporary directory of its own, whose sizes go into
-# the file SIZES. The directory stays only if the command fails and has left files.
-in_temporary_folder() {
-  local folder status=0
-  folder="$(mktemp -d -t ks.XXX)"
-  # The path of a Unix socket has at most 107 bytes, and pytest would choose a longer one than this.
-  {
-    {
-      TMPDIR="$folder" PYTEST_ADDOPTS="${PYTEST_ADDOPTS:-} --basetemp='$folder/pytest'" "${@:2}" >&3 3>&-
-      # With a second command, this shell stays and keeps the pipe open.
-      exit
-    } | measure_folder "$folder" >"$1"
-  } 3>&1 || status=$?
+# peak_megabytes: prints the most that the temporary directory has held.
+peak_megabytes() { { cat "$TMPDIR/sizes" && megabytes_of "$TMPDIR"; } | sort -n | tail -n 1; }
+
+# leave_temporary_folder: removes the directory, unless the script has failed.
+leave_temporary_folder() {
+  local status=$?
+  kill "$MEASURING" 2>/dev/null || true
+  say "the temporary directory held at most $(peak_megabytes) MB"
+  rm "$TMPDIR/sizes"
   if [ "$status" -eq 0 ]; then
-    rm -rf "$folder"
-  elif ! rmdir "$folder" 2>/dev/null; then
-    say "the files of the failed tests are in $folder"
+    rm -rf "$TMPDIR"
+  elif ! rmdir "$TMPDIR" 2>/dev/null; then
+    say "the files of the failed tests are in $TMPDIR"
   fi
-  return "$status"
 }

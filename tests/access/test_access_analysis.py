@@ -5,8 +5,8 @@ import json
 
 import pytest
 from access.access_worlds.batches import Batches
-from support.audit_trail import development_node
 from botocore.exceptions import ClientError
+from support.audit_trail import development_node
 from support.commands import Shell
 from support.node import ACCOUNT, OTHER_ACCOUNT
 from support.people import new_user, put_policy

@@ -16,7 +16,7 @@ from support.walk_rows import ROWS
 from support.walk_wires import generated, wire
 from support.walk_world import Account, key_of
 
-pytestmark = pytest.mark.matrix
+pytestmark = [pytest.mark.core, pytest.mark.matrix]
 
 # The policy of a key has no say in who lists its aliases.
 ASKED = [row for name, row in ROWS.items() if name != "ListAliases"]

@@ -6,8 +6,8 @@ import json
 from datetime import datetime
 
 import pytest
-from support.audit_trail import add_account, keystead, output
 from botocore.exceptions import ClientError
+from support.audit_trail import add_account, keystead, output
 from support.node import ACCOUNT, OTHER_ACCOUNT, serving
 from support.people import iam_of, new_user, unique_name
 from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of

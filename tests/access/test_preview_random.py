@@ -6,12 +6,12 @@ import json
 import os
 import random
 
-from support.audit_trail import development_node
+from access.random_policies import Generator
 from botocore.exceptions import ClientError
+from support.audit_trail import development_node
 from support.node import OTHER_ACCOUNT
 from support.people import new_user
 from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
-from access.random_policies import Generator
 from support.reviewing import conditions_of, reviewed
 from support.sessions import assume, keys_of, new_role, trust
 

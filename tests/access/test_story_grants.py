@@ -10,6 +10,8 @@ from support.people import delete_user, iam_of, new_user, put_policy, unique_nam
 from support.policies import FOREIGN_ROOT, ROOT, allow, deny
 from access.test_story_permissions import FINANCE, SECRET, iam, user, when
 
+pytestmark = pytest.mark.core
+
 SUBSET = {"EncryptionContextSubset": FINANCE}
 EQUALS = {"EncryptionContextEquals": FINANCE}
 BOTH_WAYS = ["Encrypt", "Decrypt"]

@@ -15,6 +15,8 @@ from support.node import ACCOUNT, OTHER_ACCOUNT
 from support.people import delete_user, iam_of, new_user, put_policy, unique_name
 from support.policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
 
+pytestmark = pytest.mark.core
+
 SECRET = b"four weeks' notice"
 FINANCE = {"department": "finance"}
 PRINCIPAL = "Policy contains a statement with one or more invalid principals."

@@ -20,6 +20,8 @@ from support.expect import (
     violations,
 )
 
+pytestmark = pytest.mark.core
+
 OTHER_REGIONS = "it needs a process that serves another Region, too"
 WRONG_KEY = "The key ID in the request does not identify a CMK that can perform this operation."
 ALIAS_PREFIX = (

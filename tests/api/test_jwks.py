@@ -7,8 +7,8 @@ import jwt
 import pytest
 import urllib3
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
-from support.expect import refused
 from jwt.utils import base64url_encode
+from support.expect import refused
 from support.node import ACCOUNT, OTHER_ACCOUNT, serving
 from support.people import new_user
 

@@ -4,12 +4,12 @@ import json
 import uuid
 
 import pytest
+from api.test_jwks import PREFIX, published
 from support.expect import refused, refused_saying
 from support.node import ACCOUNT, serving
 from support.people import new_user
 from support.policies import allow, deny, policy, statement, text_of
 from support.security import STRICT, last_record, last_warning, report, unsafe_uses
-from api.test_jwks import PREFIX, published
 
 POWER_USER = "arn:aws:iam::aws:policy/AWSKeyManagementServicePowerUser"
 ALIASES = f"arn:aws:kms:*:*:{PREFIX}*"

@@ -12,6 +12,7 @@ import time
 
 import cbor2
 import pytest
+from api.test_walk import audit_line
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from support.expect import refused, refused_saying
@@ -19,7 +20,6 @@ from support.key_stores import Store, encrypt
 from support.nitro import MODULE, PCRS, Certified, Nitro, enclave_key, opened, public_der, recipient
 from support.people import new_user
 from support.policies import allow
-from api.test_walk import audit_line
 
 pytestmark = pytest.mark.one_node
 

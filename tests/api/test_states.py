@@ -18,7 +18,7 @@ from support.walk_rows import ROWS
 from support.walk_wires import Grpc, Json, generated, wire
 from support.walk_world import ENCAPSULATION, IMPORTED, SYMMETRIC, WAYS, Account, Key, key_of, reachable
 
-pytestmark = pytest.mark.matrix
+pytestmark = [pytest.mark.core, pytest.mark.matrix]
 
 # The states of keys whose material is made here, and what they say to those who bring some.
 MADE_HERE = ("Enabled", "Disabled", "PendingDeletion")

@@ -18,6 +18,8 @@ from support.expect import (
     unique_alias,
 )
 
+pytestmark = pytest.mark.core
+
 MATERIAL_ID = re.compile(r"[0-9a-f]{64}")
 
 

@@ -309,6 +309,7 @@ class TestOtherKeys:
         assert status(kms, other)["KeyRotationEnabled"] is False
 
 
+@pytest.mark.core
 def test_all_that_was_ever_encrypted_opens(tmp_path, clock, generated):
     """The ciphertexts of 27 materials, also after a restart."""
     environment = {"KEYSTEAD_TEST_CLOCK": str(clock.file)}

@@ -14,7 +14,7 @@ from support.walk_rows_stores import ALL_ROWS as ROWS
 from support.walk_wires import Grpc, Json, generated, wire
 from support.walk_world import MULTI_REGION, SYMMETRIC, Account, encoded
 
-pytestmark = pytest.mark.matrix
+pytestmark = [pytest.mark.core, pytest.mark.matrix]
 
 PAGED = [name for name, row in ROWS.items() if row.items]
 MEMBERS = {name: table["members"] for name, table in OPERATIONS.items()}

@@ -19,7 +19,15 @@ import traceback
 import uuid
 
 from support.audit_answers import key_usage
-from support.audit_trail import exported, in_file, lookup, make_noise, parse_lines, records_in, request_id
+from support.audit_trail import (
+    exported,
+    in_file,
+    lookup,
+    make_noise,
+    parse_lines,
+    records_in,
+    request_id,
+)
 from support.node import Server, eventually
 
 WORKERS = 4

@@ -6,12 +6,13 @@ import functools
 import json
 import shutil
 
-from audit import audit_runs
 import pytest
+from audit import audit_runs
 from audit.audit_runs import change_of, exported, is_packed, segments
-from support.audit_trail import exported_with_gaps
 from botocore.exceptions import ClientError
+from support.audit_trail import exported_with_gaps
 from support.cluster import running
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 from support.expect import refused
 from support.node import Server, eventually
 from support.releases import CLUSTER_VERSION, SECOND
@@ -206,6 +207,7 @@ def test_a_node_that_cannot_record_keeps_voting(cluster, key):
     assert findings(leader) == {}
 
 
+@pytest.mark.core
 def test_the_record_of_a_change_outlives_the_node_that_took_it():
     with running() as cluster:
         lost, (survivor, other) = cluster.await_leader(), cluster.followers

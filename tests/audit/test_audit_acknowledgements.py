@@ -4,11 +4,11 @@ import collections
 import json
 import shutil
 
+from audit.coverage_runs import PATIENCE_SECONDS, trail_of
 from support.audit_answers import console
 from support.audit_trail import exported, in_file, keystead, lookup, records_in
 from support.bucket import bucket
 from support.cluster import running
-from audit.coverage_runs import PATIENCE_SECONDS, trail_of
 from support.node import eventually
 
 REASON = "the disk failed, ticket 4711"

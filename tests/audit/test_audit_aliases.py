@@ -2,8 +2,8 @@
 
 import json
 
-from support.audit_trail import in_file, keystead, parse_lines, request_id, request_ids
 from audit.coverage_runs import trail_of
+from support.audit_trail import in_file, keystead, parse_lines, request_id, request_ids
 
 ALIAS = "alias/in-files"
 

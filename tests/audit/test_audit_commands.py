@@ -14,6 +14,7 @@ import subprocess
 import types
 
 import pytest
+from botocore.exceptions import ClientError
 from support.audit_trail import (
     add_account,
     development_node,
@@ -31,7 +32,6 @@ from support.audit_trail import (
     started,
     used_by_release,
 )
-from botocore.exceptions import ClientError
 from support.expect import ABSENT_ID
 from support.node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually, serving
 from support.people import new_user

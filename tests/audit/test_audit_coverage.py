@@ -4,13 +4,22 @@ import json
 import shutil
 import time
 
-from audit import coverage_runs
 import grpc
 import pytest
-from support.audit_answers import FAKETIME, in_text, key_usage, tailing
-from support.audit_trail import exported, keystead, make_noise, output, record_of, request_id, request_ids
-from support.cluster import running
+from audit import coverage_runs
 from audit.coverage_runs import PATIENCE_SECONDS, trail_of
+from support.audit_answers import FAKETIME, in_text, key_usage, tailing
+from support.audit_trail import (
+    exported,
+    keystead,
+    make_noise,
+    output,
+    record_of,
+    request_id,
+    request_ids,
+)
+from support.cluster import running
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 from support.expect import refused
 from support.node import eventually
 from support.people import new_user

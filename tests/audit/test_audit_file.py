@@ -11,8 +11,8 @@ import subprocess
 
 import pytest
 import urllib3
-from support.audit_trail import add_account, exported, output, request_id, started, used_by_release
 from botocore.exceptions import ClientError
+from support.audit_trail import add_account, exported, output, request_id, started, used_by_release
 from support.expect import refused
 from support.node import OTHER_ACCOUNT, Server, eventually, serving
 from support.releases import FIRST, SECOND

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 import urllib3
+from clients.sdks.test_retries import losing_first_replies
 from support.audit_trail import (
     add_account,
     development_node,
@@ -39,7 +40,6 @@ from support.node import (
 from support.people import new_user
 from support.policies import FOREIGN_ROOT, ROOT, allow, policy, statement, text_of
 from support.sessions import assume, keys_of, new_role, trust
-from clients.sdks.test_retries import losing_first_replies
 
 STRANGERS_BYTES = 3 << 10
 

@@ -7,9 +7,9 @@ import uuid
 
 import pytest
 from audit import tampering_runs
+from audit.coverage_runs import trail_of
 from support.audit_trail import exported, keystead, output, record_of
 from support.cluster import running
-from audit.coverage_runs import trail_of
 from support.node import eventually
 
 

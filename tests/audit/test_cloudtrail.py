@@ -5,7 +5,14 @@ import json
 import types
 
 import pytest
-from support.audit_trail import development_node, failed, lookup, records_in, request_id, request_ids
+from support.audit_trail import (
+    development_node,
+    failed,
+    lookup,
+    records_in,
+    request_id,
+    request_ids,
+)
 from support.expect import ABSENT_ID, key_arn, refused
 from support.node import ACCOUNT, OTHER_ACCOUNT
 from support.people import new_user

@@ -7,7 +7,6 @@ import collections
 import contextlib
 import gzip
 import json
-import os
 import re
 import signal
 import subprocess
@@ -17,11 +16,17 @@ from pathlib import Path
 
 import pytest
 import urllib3
-from support.node import ACCOUNT, EXPORT, OTHER_ACCOUNT, REGION, Server, clean_environment, eventually
+from support.node import (
+    ACCOUNT,
+    EXPORT,
+    OTHER_ACCOUNT,
+    REGION,
+    Server,
+    clean_environment,
+    eventually,
+)
 from support.seaweed import Seaweed
-
-WEED = os.environ.get("AUDIT_WEED")
-pytestmark = pytest.mark.skipif(not WEED, reason="micromamba, which installs SeaweedFS, is missing")
+from support.tools import tool
 
 BUCKET, PREFIX = "audit", "keystead/trails"
 NAMED_BUCKET = [f"--s3-bucket={BUCKET}", f"--s3-prefix={PREFIX}"]
@@ -146,7 +151,7 @@ def end(server):
 def delivery(tmp_path_factory):
     folder = tmp_path_factory.mktemp("delivery")
     with contextlib.ExitStack() as stack:
-        store = Seaweed(WEED, tmp_path_factory.mktemp("weed"))
+        store = Seaweed(tool("seaweedfs"), tmp_path_factory.mktemp("weed"))
         stack.callback(store.close)
         store.start_storage()
         audit = {

@@ -2,7 +2,6 @@
 
 import contextlib
 import gzip
-import os
 import subprocess
 import sys
 import time
@@ -24,9 +23,7 @@ from support.audit_trail import (
 from support.cluster import running
 from support.node import ACCOUNT, REGION, eventually
 from support.seaweed import Seaweed
-
-WEED = os.environ.get("AUDIT_WEED")
-pytestmark = pytest.mark.skipif(not WEED, reason="micromamba, which installs SeaweedFS, is missing")
+from support.tools import tool
 
 BUCKET, NODES = "audit", ("nodes", "nodes-secret")
 
@@ -34,7 +31,7 @@ BUCKET, NODES = "audit", ("nodes", "nodes-secret")
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     """Only the first member delivers without being stopped."""
-    with contextlib.closing(Seaweed(WEED, tmp_path_factory.mktemp("weed"))) as store:
+    with contextlib.closing(Seaweed(tool("seaweedfs"), tmp_path_factory.mktemp("weed"))) as store:
         store.start_storage()
         audit = {
             "deliver_to": f"s3://{BUCKET}/trail",

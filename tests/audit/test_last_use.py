@@ -11,6 +11,7 @@ from support.releases import RELEASES
 from support.reviewing import reviewed
 from support.sealing import unformed
 from support.sessions import assume, keys_of, new_role
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 PATIENCE_SECONDS = 30
 

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -12,9 +11,7 @@ from pathlib import Path
 
 import pytest
 from support.node import ROOT, binary, eventually, serving
-
-VERIFIER = os.environ.get("AUDIT_VERIFIER")
-pytestmark = pytest.mark.skipif(not VERIFIER, reason="Go is not installed")
+from support.tools import tool
 
 KEYS, READS = 20, 100
 # A segment then has 64 KiB, and a large description fills it with few changes.
@@ -42,14 +39,16 @@ class Trail:
     events: dict
 
     def check_trees(self, directory):
-        return run(VERIFIER, "trees", self.key, self.checkpoints, directory)
+        return run(
+            tool("audit_verifier") / "verifier", "trees", self.key, self.checkpoints, directory
+        )
 
     def check_proof(self, text, folder):
         """The results of Go and of Keystead."""
         file, key = folder / "event.proof", self.key
         file.write_text(text)
         return (
-            run(VERIFIER, "proof", key, file),
+            run(tool("audit_verifier") / "verifier", "proof", key, file),
             run(binary(), "audit", "verify", "--proof", file, "--verifier-key", key),
         )
 

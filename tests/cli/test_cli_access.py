@@ -6,14 +6,14 @@ import subprocess
 
 import boto3
 import pytest
-from support.audit_trail import development_node
 from botocore.exceptions import ClientError
+from clients.sdks.test_cli_aws import AWS
+from server.test_tls import Certificates
+from support.audit_trail import development_node
 from support.commands import Shell
 from support.node import clean_environment, serving
 from support.people import iam_of, new_user, unique_name
 from support.policies import allow, deny
-from clients.sdks.test_cli_aws import AWS
-from server.test_tls import Certificates
 
 
 @pytest.fixture(scope="module")

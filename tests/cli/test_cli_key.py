@@ -6,8 +6,8 @@ import random
 import re
 
 import pytest
-from support.commands import Shell
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
+from support.commands import Shell
 from support.expect import unique_alias
 from support.outside import openssl, verifies
 from support.policies import policy, statement

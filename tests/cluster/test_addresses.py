@@ -3,8 +3,8 @@
 import secrets
 import subprocess
 
-from support import ports
 import pytest
+from support import ports
 from support.cluster import running
 from support.node import binary, eventually
 from support.sealing import unformed

@@ -16,6 +16,8 @@ from support.sealing import seal_now, unformed
 from support.sessions import keys_of
 from support.tls_recording import opened, read_keys
 
+pytestmark = pytest.mark.alone
+
 # How many there are; `scripts/long canaries` makes more.
 CANARIES = int(os.environ.get("KEYSTEAD_CANARIES", "100"))
 # What the nodes log.
@@ -135,6 +137,7 @@ def files(folder):
     return [path for path in folder.rglob("*") if path.is_file()]
 
 
+@pytest.mark.core
 def test_are_nowhere_but_where_they_belong(tmp_path):
     log = tmp_path / "keys"
     environment = {"SSLKEYLOGFILE": str(log), "KEYSTEAD_TEST_TLS_KEYS": "1", "KEYSTEAD_LOG": LEVEL}

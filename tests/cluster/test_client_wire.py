@@ -10,6 +10,7 @@ from support.expect import key_arn
 from support.node import ACCOUNT, OTHER_ACCOUNT
 from cluster.peers import HOUR
 from support.protos import PACKAGE, generated, message
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 UNLISTED_ACCOUNT = "888888888888"
 

@@ -3,16 +3,19 @@
 import time
 
 import pytest
+from cluster.test_clocks import Region, write
 from support.cluster import running
 from support.expect import refused
 from support.node import eventually, features
 from support.protos import generated  # noqa: F401
 from support.sessions import keys_of
-from cluster.test_clocks import Region, write
 
-pytestmark = pytest.mark.skipif(
-    "test-clock" not in features(), reason="only a test build has a clock that can be wrong"
-)
+pytestmark = [
+    pytest.mark.core,
+    pytest.mark.skipif(
+        "test-clock" not in features(), reason="only a test build has a clock that can be wrong"
+    ),
+]
 
 DAY = 86_400
 PATIENCE_SECONDS = 30

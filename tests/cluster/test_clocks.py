@@ -191,6 +191,7 @@ ATTACKS = {
 @pytest.mark.matrix
 @pytest.mark.parametrize("attack", ATTACKS)
 @pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.core
 def test_one_wrong_clock(region, role, attack):
     cluster = region.cluster
     leader = cluster.await_leader()

@@ -13,21 +13,21 @@ import uuid
 from unittest import mock
 
 import grpc
-from support import http2
 import pytest
 import trustme
 import urllib3
-from support.certificates import Authority
-from support.cluster import running
+from cluster.machine_clock import MachineClock, needs_libfaketime
+from cluster.peers import context
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
-from cluster.machine_clock import MachineClock, needs_libfaketime
+from protocols.xks.test_xks import SECOND, Xks
+from support import http2
+from support.certificates import Authority
+from support.cluster import running
 from support.node import ACCOUNT, eventually
 from support.oidc import AUDIENCE, Issuer
-from cluster.peers import context
 from support.policies import allow, policy, text_of
 from support.protos import SERVICE, generated  # noqa: F401
-from protocols.xks.test_xks import SECOND, Xks
 
 pytestmark = [needs_libfaketime, pytest.mark.usefixtures("generated")]
 

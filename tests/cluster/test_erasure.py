@@ -9,6 +9,7 @@ import pytest
 from support.cluster import running
 from support.importing import import_material, make_material, new_external_key
 from support.node import REGION, eventually, features
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 WITHIN_SECONDS = 8
 PATIENCE_SECONDS = 60
@@ -76,6 +77,7 @@ def test_everybody_learns_when_every_node_has_erased(cluster, kms):
     assert kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"] == "PendingImport"
 
 
+@pytest.mark.core
 def test_a_node_that_is_away_erases_when_it_is_back(cluster):
     away, *others = cluster.followers[::-1] + [cluster.await_leader()]
     kms = others[0].client()

@@ -7,10 +7,10 @@ import time
 import grpc
 import pytest
 import urllib3
-from support.certificates import DAY, Authority
-from support.cluster import Cluster
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
+from support.certificates import DAY, Authority
+from support.cluster import Cluster
 from support.importing import import_material, until
 from support.node import ACCOUNT, REGION, binary, clean_environment, eventually, serving
 

@@ -5,6 +5,7 @@ from support.cluster import Member, running
 from audit.coverage_runs import trail_of
 from support.node import OTHER_ACCOUNT, eventually
 from support.sealing import page
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 PATIENCE_SECONDS = 30
 
@@ -130,6 +131,7 @@ class TestByHand:
         before.done("cluster", "transfer-leader")
         assert cluster.await_leader() is not before
 
+    @pytest.mark.core
     def test_who_was_removed_stays_away(self, cluster, key):
         gone = cluster.followers[0]
         cluster.await_leader().done("cluster", "remove", gone.name)

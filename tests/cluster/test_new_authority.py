@@ -4,9 +4,9 @@ import shutil
 import subprocess
 
 import pytest
+from cluster.peers import context, is_served, said
 from support.cluster import running
 from support.node import binary, clean_environment, eventually
-from cluster.peers import context, is_served, said
 from support.writers import await_more, check_opens, writing
 
 PATIENCE_SECONDS = 30

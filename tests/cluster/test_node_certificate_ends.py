@@ -9,12 +9,12 @@ import uuid
 
 import grpc
 import pytest
+from cluster.machine_clock import MachineClock, needs_libfaketime
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 from support import regions
 from support.certificates import Authority
 from support.cluster import running
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cluster.machine_clock import MachineClock, needs_libfaketime
 from support.node import ACCOUNT, eventually
 from support.protos import SERVICE, generated  # noqa: F401
 

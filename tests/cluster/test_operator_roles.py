@@ -4,10 +4,10 @@ import json
 
 import grpc
 import pytest
+from cluster.peers import context, is_served, said
 from support import sealing
 from support.cluster import running
 from support.node import eventually
-from cluster.peers import context, is_served, said
 from support.protos import generated  # noqa: F401
 from support.releases import LAST
 from support.remote_operators import Operator, admin_methods, new_request, records

@@ -14,6 +14,7 @@ from support.node import ACCOUNT, REGION, eventually
 from support.protos import PACKAGE, generated, message
 from cluster.service import Service
 from cluster.snapshots import SNAPSHOT_EVERY, SNAPSHOTS
+from support.cluster_fixtures import cluster_key  # noqa: F401
 
 # For so long a request waits for a leader; a node that had none for longer says so at once.
 PATIENCE_SECONDS = 3
@@ -124,6 +125,7 @@ class TestQuorumLost:
 
 
 class TestRestarts:
+    @pytest.mark.core
     def test_all_together_after_a_power_cut(self, cluster, kms, key):
         blob = kms.encrypt(KeyId=key, Plaintext=b"before")["CiphertextBlob"]
         cluster.kill()

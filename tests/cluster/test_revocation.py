@@ -12,6 +12,7 @@ from support.expect import refused
 from support.iam_world import allow
 from support.people import iam_of, new_user
 from support.sessions import assume, delete_role, keys_of, new_role
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 # Keys that are disabled one after the other, each that often.
 DISABLED = int(os.environ.get("KEYSTEAD_DISABLED", "100"))
@@ -49,10 +50,12 @@ def encrypt_is_refused(kms, key):
         encrypt(kms, key)
 
 
+@pytest.mark.core
 def test_a_disabled_key_is_used_by_nobody(cluster):
     disabled_everywhere(cluster, batch=1)
 
 
+@pytest.mark.core
 def test_ended_sessions_are_let_in_by_nobody(cluster):
     """By the key behind them, and by their role; the other nodes know at once. They stay ended when the
     key is active again."""

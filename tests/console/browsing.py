@@ -1,14 +1,13 @@
 """A running `keystead console`, and a browser that has opened its link."""
 
-import os
-import pathlib
 import subprocess
 import urllib.parse
 
-from support.node import binary
 from playwright.sync_api import expect
+from support.node import binary
+from support.tools import tool
 
-AXE = pathlib.Path(os.environ["KEYSTEAD_AXE"]).read_text()
+AXE = "node_modules/axe-core/axe.min.js"
 # A name that would run, load or restyle something if a page took it for markup.
 HOSTILE = """</textarea></title>"'><img src=//example.invalid onerror=alert(1)><b>$(id) &amp;"""
 VIEWS = [("light", 1280), ("dark", 360)]
@@ -90,7 +89,7 @@ class Tab:
     def check(self):
         """The page has only its own markup, passes axe-core, and fits the screen."""
         assert self.page.locator("main :is(img, b, script)").count() == 0
-        self.page.evaluate(AXE)
+        self.page.evaluate((tool("axe") / AXE).read_text())
         for scheme, width in VIEWS:
             self.page.emulate_media(color_scheme=scheme)
             self.page.set_viewport_size({"width": width, "height": 900})

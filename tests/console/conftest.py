@@ -6,14 +6,14 @@ import uuid
 
 import pytest
 from console.browsing import Console, Tab
+from playwright.sync_api import sync_playwright
 from support.cluster import running
 from support.people import new_user
-from playwright.sync_api import sync_playwright
 
 EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     backup = {"folder": str(tmp_path_factory.mktemp("backups")), "every": "1h"}
     backup |= {"copy_to": [str(tmp_path_factory.mktemp("place"))], "archive": True}
@@ -21,17 +21,17 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(cluster):
     return cluster.nodes[0]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def kms(node):
     return node.client(retries={"total_max_attempts": 5})
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def browser():
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=shutil.which("chromium"))
@@ -54,7 +54,7 @@ def open_console(browser, node):
         yield open_console
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def admin(node):
     return new_user(node, EVERYTHING)
 

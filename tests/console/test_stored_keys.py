@@ -4,8 +4,8 @@ import contextlib
 import json
 
 import urllib3
-from support.audit_trail import keystead, output
 from console.browsing import Console, Tab
+from support.audit_trail import keystead, output
 from support.cluster import running
 from support.node import ACCOUNT
 from support.people import new_user

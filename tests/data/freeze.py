@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and that folder and
-tests/protocols/transit in PYTHONPATH.
+Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and tests/ in PYTHONPATH.
 """
 
 import contextlib

@@ -10,6 +10,8 @@ from support.iam_world import allow, arn, client, fresh, key_of, new_user, polic
 from support.node import ACCOUNT, OTHER_ACCOUNT, REGION
 from clients.sdks.test_cli_aws import run
 
+pytestmark = pytest.mark.core
+
 READ = policy(allow("kms:Describe*"))
 WRITE = policy(
     allow("kms:Encrypt", Condition={"StringEquals": {"aws:PrincipalTag/t": "Ärger + %2B"}})

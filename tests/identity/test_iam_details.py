@@ -3,13 +3,13 @@
 import json
 
 import pytest
+from identity.test_oidc import World
 from support.expect import refused, refused_saying
 from support.node import serving
 from support.oidc import AUDIENCE, SUBJECT
 from support.people import new_user
 from support.policies import ROOT, allow, policy, statement
 from support.sessions import assume, new_role, trust
-from identity.test_oidc import World
 
 
 @pytest.fixture(scope="module")

@@ -28,6 +28,7 @@ from support.node import (
     serving,
 )
 from support.oidc import AUDIENCE, SUBJECT, Issuer, Key, Site, b64, keyed, part, publish, signed
+from support.tools import tool
 
 HERE = pathlib.Path(__file__).parent
 ASSUME = "sts:AssumeRoleWithWebIdentity"
@@ -683,10 +684,8 @@ def test_the_command_line_gives_credentials_to_other_tools(world, role, tmp_path
 
 @pytest.mark.sdk
 def test_the_sdk_for_javascript_by_its_environment_alone(world, role, tmp_path):
-    packages = os.environ.get("KEYSTEAD_JS")
-    if packages is None:
-        pytest.skip("KEYSTEAD_JS does not name the installed packages; see scripts/parts")
-    script = shutil.copy(HERE / "js/story.mjs", tmp_path)
+    packages = tool("javascript_sdk")
+    script = shutil.copy(HERE / "../clients/sdks/js/story.mjs", tmp_path)
     (tmp_path / "node_modules").symlink_to(pathlib.Path(packages) / "node_modules")
     told = clean_environment(**world.environment(role, world.issuer.token()))
     done = subprocess.run(["node", script], env=told, capture_output=True, text=True, timeout=120)
@@ -695,9 +694,7 @@ def test_the_sdk_for_javascript_by_its_environment_alone(world, role, tmp_path):
 
 @pytest.mark.sdk
 def test_the_sdk_for_rust_by_its_environment_alone(world, role):
-    story = os.environ.get("KEYSTEAD_RUST_STORY")
-    if story is None:
-        pytest.skip("KEYSTEAD_RUST_STORY does not name the built program; see scripts/parts")
+    story = tool("rust_sdk") / "bin/conformance-rust-sdk"
     told = clean_environment(**world.environment(role, world.issuer.token()))
     done = subprocess.run([story], env=told, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stderr

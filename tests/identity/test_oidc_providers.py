@@ -3,8 +3,8 @@
 import json
 from dataclasses import dataclass
 
-from support import expect
 import pytest
+from support import expect
 from support.iam_world import allow, deny, policy, refused
 from support.node import ACCOUNT, serving
 from support.oidc import Issuer, Key

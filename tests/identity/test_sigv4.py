@@ -7,6 +7,8 @@ import botocore.auth
 import botocore.compat
 import pytest
 
+pytestmark = pytest.mark.core
+
 MISMATCH = (
     "The request signature we calculated does not match the signature you provided. Check your "
     "AWS Secret Access Key and signing method. Consult the service documentation for details."

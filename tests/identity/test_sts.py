@@ -20,6 +20,8 @@ from support.protos import PACKAGE, generated, message  # noqa: F401 - a fixture
 from support.sessions import ROOT, assume, delete_role, keys_of, new_role, trust
 from api.test_walk import audit_line
 
+pytestmark = pytest.mark.core
+
 
 def test_caller_identity(node):
     reply = node.client("sts").get_caller_identity()

@@ -10,8 +10,6 @@ import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
-from support.key_stores import decrypt, encrypt
-from support.node import ACCOUNT, OTHER_ACCOUNT, Node
 from key_stores.test_story_hsm_store import (
     ENTRY,
     MAIN,
@@ -24,6 +22,8 @@ from key_stores.test_story_hsm_store import (
     send,
     workers,
 )
+from support.key_stores import decrypt, encrypt
+from support.node import ACCOUNT, OTHER_ACCOUNT, Node
 
 WRONG, REFUSED = ("FAILED", "INVALID_CREDENTIALS"), ("FAILED", "USER_LOCKED_OUT")
 CONNECTED = ("CONNECTED", None)

@@ -8,10 +8,10 @@ import re
 import subprocess
 
 import pytest
+from key_stores.test_story_hsm_store import ENTRY, MODULE, PIN, TWIN, Tokens, new_store
 from support.expect import refused_saying
 from support.key_stores import decrypt, encrypt
 from support.node import ACCOUNT, Server, eventually, serving
-from key_stores.test_story_hsm_store import ENTRY, MODULE, PIN, TWIN, Tokens, new_store
 
 CLOUDHSM = ["only-read-write", "overwrites-iv", "few-attributes"]
 # The habits of each token, and the length of its IVs.

@@ -3,11 +3,11 @@
 import threading
 
 import pytest
+from recovery.test_backups import MADE
 from support.cluster import running
 from support.expect import refused_saying
 from support.key_stores import FIRST, Backends, Store, decrypt, encrypt
 from support.node import eventually, features
-from recovery.test_backups import MADE
 
 # Key stores need cluster version 9.
 OLDER = {"KEYSTEAD_TEST_UNDERSTANDS": "8"}

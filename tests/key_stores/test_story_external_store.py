@@ -6,6 +6,7 @@ import threading
 import uuid
 
 import pytest
+from api.test_walk import audit_line
 from support.expect import EMPTY, pages, refused, refused_saying
 from support.key_stores import (
     ENDPOINT,
@@ -20,7 +21,6 @@ from support.key_stores import (
     external,
 )
 from support.node import ACCOUNT, OTHER_ACCOUNT
-from api.test_walk import audit_line
 
 WRONG_STATE = "CustomKeyStoreInvalidStateException"
 VPC = {"XksProxyConnectivity": "VPC_ENDPOINT_SERVICE", "XksProxyVpcEndpointServiceName": SERVICE}

@@ -1,14 +1,13 @@
 """Machines, and the commands that a test runs on them."""
 
-import os
-import pathlib
 import subprocess
 
 import pytest
 from manual.machine import DOMAIN, NETWORK, Machine
+from support.node import binary
 from support.pages import ROOT, blocks, not_run
 
-PROGRAM = pathlib.Path(os.environ["KEYSTEAD_BIN"])
+PROGRAM = binary().resolve()
 SECRETS = ("/etc/keystead/seal.key", "/etc/keystead/join.secret")
 TLS = ("/etc/keystead/ca.pem", "/etc/keystead/tls.crt", "/etc/keystead/tls.key")
 SERVERS = "DNS:kms-0.example,DNS:kms-1.example,DNS:kms-2.example"

@@ -4,9 +4,9 @@ import re
 
 import pytest
 from manual.machine import eventually
-from support.pages import blocks
 from manual.prepared_site import NODES
 from manual.test_production import SERVICE, Namespaces
+from support.pages import blocks
 
 DATA = "/var/lib/keystead"
 # The machines have neither systemd nor sudo. The node holds the lock for as long as it runs.

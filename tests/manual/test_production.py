@@ -1,6 +1,6 @@
 """A prepared cluster, from its first command to a clean report, and the tasks of its recovery kit.
 
-moto stands for S3. These machines have no systemd: tests/deploy/packages/three_machines.py has that.
+moto stands for S3. These machines have no systemd: deploy/packages/test_three_machines.py has that.
 """
 
 import json
@@ -9,8 +9,8 @@ import re
 import pytest
 from manual.conftest import PROGRAM, certificate
 from manual.machine import eventually
-from support.pages import ROOT, blocks
 from manual.prepared_site import KIT, NODES, PRODUCTION, Site, commands
+from support.pages import ROOT, blocks
 
 OPERATORS = "docs/operate/operators.md"
 INVENTORY = "docs/audit/inventory.md"

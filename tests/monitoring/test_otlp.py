@@ -9,12 +9,12 @@ import time
 import pytest
 import trustme
 from google.rpc.status_pb2 import Status
-from support.node import REGION, Server, eventually, serving
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceRequest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceRequest,
     ExportTraceServiceResponse,
 )
+from support.node import REGION, Server, eventually, serving
 
 PATIENCE_SECONDS = 30
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"

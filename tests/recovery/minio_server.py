@@ -1,7 +1,6 @@
 """A MinIO on the loopback address, with a private CA and a bucket under Object Lock."""
 
 import contextlib
-import os
 import socket
 import subprocess
 
@@ -11,6 +10,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from support.certificates import Authority
 from support.node import clean_environment, eventually
 from support.object_store import BUCKET, LOCK
+from support.tools import tool
 
 HOST = "127.0.0.1"
 
@@ -39,7 +39,7 @@ class Minio:
         environment = clean_environment(
             MINIO_ROOT_USER=key, MINIO_ROOT_PASSWORD=secret, MINIO_UPDATE="off", MINIO_BROWSER="off"
         )
-        command = [os.environ["KEYSTEAD_MINIO"], "server", "--quiet", "--address", self.address]
+        command = [tool("minio"), "server", "--quiet", "--address", self.address]
         command += ["--certs-dir", self.folder / "certs", self.folder / "data"]
         log = self.folder / "minio.log"
         with log.open("a") as output:

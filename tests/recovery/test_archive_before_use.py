@@ -6,6 +6,7 @@ import os
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from botocore.exceptions import ClientError
 from support import regions
 from support.archive_sites import (
     PATIENCE_SECONDS,
@@ -20,11 +21,12 @@ from support.archive_sites import (
     schedule,
     settings,
 )
-from botocore.exceptions import ClientError
 from support.bucket import NAME, bucket
 from support.importing import import_material, make_material, new_external_key
 from support.node import eventually, features
 from support.sealing import away
+
+pytestmark = pytest.mark.core
 
 LATER = timedelta(days=91)
 

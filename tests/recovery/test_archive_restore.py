@@ -18,6 +18,7 @@ from support.archive_sites import (
     segments,
 )
 from support.audit_trail import exported_with_gaps
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 from support.expect import refused
 from support.node import eventually
 from support.sealing import PASSPHRASE, add, seal_file, tell

@@ -3,6 +3,7 @@
 import os
 import random
 
+import pytest
 from support.cluster import running
 from support.node import START_SECONDS, eventually
 from support.writers import check_opens, writing
@@ -84,6 +85,7 @@ def damaged(cluster, dice, rounds):
     return refused, len(written)
 
 
+@pytest.mark.core
 def test_a_member_with_damaged_files_loses_nothing():
     with running() as cluster:
         damaged(cluster, random.Random(os.environ.get("KEYSTEAD_SEED")), ROUNDS)

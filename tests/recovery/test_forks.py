@@ -10,6 +10,8 @@ from support.cluster import Member, running
 from support.expect import refused
 from support.node import START_SECONDS, eventually
 
+pytestmark = pytest.mark.core
+
 PATIENCE_SECONDS = 30
 # The leader tells all members once a second what each has acknowledged.
 BROADCAST_SECONDS = 2.5

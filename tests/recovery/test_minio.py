@@ -5,10 +5,10 @@ import gzip
 import os
 
 import pytest
+from recovery.minio_server import minio
 from support.archive_sites import await_archived, encrypt, lose_site, new_key, opens, settings
 from support.certificates import Authority
 from support.cluster import running
-from recovery.minio_server import minio
 from support.node import eventually
 from support.object_store import BUCKET
 

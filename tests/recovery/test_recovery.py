@@ -126,6 +126,7 @@ class TestRestored:
     def test_keys_are_as_they_were(self, original, restored):
         assert original.facts_at(restored.nodes[0]) == original.facts
 
+    @pytest.mark.core
     def test_old_ciphertexts_open(self, original, restored):
         kms = restored.nodes[0].client()
         assert kms.decrypt(CiphertextBlob=original.blob)["Plaintext"] == b"before"
@@ -250,6 +251,7 @@ class TestRecovered:
         print(f"it serves after {recovered.seconds:.1f} s")
         assert recovered.seconds < SERVES_AGAIN_SECONDS
 
+    @pytest.mark.core
     def test_has_all_that_the_survivor_knew(self, recovered):
         assert recovered.written
         check_opens(recovered.survivor, recovered.written)

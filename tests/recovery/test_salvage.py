@@ -5,12 +5,12 @@ import os
 import shutil
 
 import pytest
+from recovery.test_forks import await_fork, disaster, new_ciphertext  # noqa: F401
 from support.cluster import running
 from support.expect import refused
 from support.importing import import_material, make_material, new_external_key
 from support.node import ACCOUNT
 from support.sealing import seal_file
-from recovery.test_forks import await_fork, disaster, new_ciphertext  # noqa: F401
 
 
 def salvage(node, source, *choice):

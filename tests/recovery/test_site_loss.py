@@ -14,8 +14,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support.archive_sites import await_archived, encrypt, lose_site, new_key, opens, restore, until
 from botocore.exceptions import BotoCoreError, ClientError
+from support.archive_sites import await_archived, encrypt, lose_site, new_key, opens, restore, until
 from support.node import eventually
 from support.object_store import BUCKET, archiving, await_writable, seaweed, versions
 

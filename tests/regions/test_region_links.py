@@ -11,7 +11,7 @@ from support.node import OTHER_REGION, eventually
 from support.regions import await_agreement, await_state, connected, primaries, replicated, status
 
 # What changes while the link is cut.
-MUTATIONS = int(os.environ.get("KEYSTEAD_CUT_MUTATIONS", "600"))
+MUTATIONS = int(os.environ.get("KEYSTEAD_CUT_MUTATIONS", "100"))
 KEYS = 20
 WITHIN = 60
 

@@ -1,7 +1,6 @@
-"""A copy of the scripts in which each part is a few lines of shell."""
+"""A copy of the scripts and of the pytest project, without Rust and with tests of a few lines."""
 
 import os
-import re
 import shlex
 import shutil
 import subprocess
@@ -11,16 +10,15 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 COPIED = [
     ".ci/run",
-    ".ci/usual-times.toml",
     "Cargo.lock",
     "crates/keystead/commit",
     "rust-toolchain.toml",
     "tests/allowed-skips.txt",
     "tests/support/releases.py",
-    "tests/support/plugins/sample.py",
-    "tests/support/plugins/temporary.py",
+    "tests/durations.txt",
+    "tests/pyproject.toml",
+    "crates/rocksdb-library/compile",
 ]
-PYTEST = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
 
 
 class Clone:
@@ -30,13 +28,19 @@ class Clone:
         for name in COPIED:
             (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, self.root / name)
-        for part in (self.root / "scripts/parts").iterdir():
-            part.write_text("#!/bin/sh\n")
+        shutil.copytree(ROOT / "tests/support/plugins", self.root / "tests/support/plugins")
+        for script in (*(self.root / "scripts/checks").iterdir(), self.root / "scripts/tool"):
+            if script.is_file():
+                script.write_text("#!/bin/sh\n")
+        with (self.root / "scripts/lib/common.sh").open("a") as file:
+            file.write(f"python_venv() {{ echo {shlex.quote(sys.prefix)}; }}\n")
+        self.cargo("true")
         # No test may install anything, and nothing seems to be missing.
         self.bin.mkdir()
         for name in "apt-get", "sudo":
             self.program(name, f'echo "{name} was called" >&2; exit 1')
         self.lacks("nothing")
+        self.program("nproc", "echo 1")
         kept = ("HOME", "CARGO_HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN")
         self.environment = {name: os.environ[name] for name in kept if name in os.environ}
         self.environment["PATH"] = f"{self.bin}:{os.environ['PATH']}"
@@ -54,9 +58,19 @@ class Clone:
     def commit(self, subject):
         self.git("commit", "--allow-empty", "--no-verify", "--no-gpg-sign", "-m", subject)
 
-    def part(self, name, body):
-        head = '#!/usr/bin/env bash\nset -euo pipefail\n. "$(dirname "$0")/../lib.sh"\n'
-        (self.root / "scripts/parts" / name).write_text(head + body + "\n")
+    def write(self, path, text):
+        (self.root / path).parent.mkdir(exist_ok=True)
+        (self.root / path).write_text(text)
+
+    def script(self, path, body):
+        common = shlex.quote(str(self.root / "scripts/lib/common.sh"))
+        self.write(path, f"#!/usr/bin/env bash\nset -euo pipefail\n. {common}\n{body}\n")
+        (self.root / path).chmod(0o755)
+
+    def cargo(self, body):
+        """Builds succeed, and this runs in place of the Rust tests."""
+        with (self.root / "scripts/lib/common.sh").open("a") as file:
+            file.write(f'cargo_in() ( [ "$2" != build ] || exit 0; {body} )\n')
 
     def program(self, name, body):
         (self.bin / name).write_text(f"#!/bin/sh\n{body}\n")
@@ -76,7 +90,3 @@ class Clone:
             stderr=subprocess.STDOUT,
             text=True,
         )
-
-
-def parts_of(done):
-    return re.findall(r"^(\S+) +(?:passed|skipped|failed)", done.stdout, re.MULTILINE)

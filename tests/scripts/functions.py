@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-# In tests/clients/recipes, `large` marks the slow tests.
-SLOW = re.compile(r"\bmark\.(slow|large)\b")
+SLOW = re.compile(r"\bmark\.(slow|long)\b")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,11 +22,6 @@ class Function:
 
     def __str__(self) -> str:
         return "::".join((self.file.as_posix(), *self.classes, self.name))
-
-
-def all_functions() -> list[Function]:
-    files = sorted(ROOT.glob("tests/*/test_*.py"))
-    return [function for file in files for function in functions_of(file.relative_to(ROOT))]
 
 
 def functions_of(file: Path) -> list[Function]:

@@ -7,7 +7,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 def test_each_patch_applies():
-    patches = sorted(ROOT.glob("tests/*/*.patch"))
+    patches = sorted(ROOT.glob("tests/long/*/*.patch"))
     assert patches
     for patch in patches:
         subprocess.run(["git", "apply", "--check", patch], cwd=ROOT, check=True)

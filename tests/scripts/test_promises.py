@@ -4,10 +4,10 @@ import re
 from pathlib import Path
 
 import pytest
-from scripts.pytest_functions import ROOT, functions_of
+from scripts.functions import ROOT, functions_of
 
 NAMED = re.compile(r"`((?:crates|tests|scripts|fuzz)/[^`:\s]+)(?:::(\w+))?`")
-ONLY_IN_LONG_CHECKS = ("scripts/long", "fuzz/", "tests/long/fips/")
+ONLY_IN_LONG_CHECKS = ("scripts/long", "fuzz/", "tests/long/")
 
 
 def rows(text):
@@ -18,7 +18,7 @@ def rows(text):
 def always_runs(path, name):
     if path.startswith(ONLY_IN_LONG_CHECKS) or not (ROOT / path).exists():
         return False
-    if not Path(path).match("tests/*/test_*.py"):
+    if not Path(path).match("test_*.py"):
         return not name or re.search(rf"\b{name}\b", (ROOT / path).read_text())
     named = (one for one in functions_of(Path(path)) if name in ("", one.name, *one.classes))
     return any(not one.is_slow for one in named)

@@ -1,171 +1,131 @@
-"""`scripts/test` and its helpers, in a copy whose parts are a few lines of shell."""
+"""`scripts/test`, `scripts/lint`, `.ci/run` and their helpers, in a copy that compiles nothing."""
 
-import os
 import re
-import shlex
 import shutil
 
 import pytest
-from scripts.clones import PYTEST, ROOT, parts_of
+from scripts.clones import ROOT
 
-SKIPPING = """
-import pytest
-def test_runs(): assert True
-@pytest.mark.parametrize("number", [1, 2])
-def test_skips(number): pytest.skip("there is no frobnicator")
-"""
-SHARED = """
-import pytest
-def test_always(): assert True
-@pytest.mark.slow
-@pytest.mark.parametrize("number", range(7))
-def test_slow(number): assert True
-@pytest.mark.matrix
-@pytest.mark.parametrize("number", range(30))
-def test_cell(number): assert True
+TWO_TESTS = """
+import pathlib, pytest
+@pytest.mark.core
+def test_core(): pathlib.Path("core.ran").touch(exist_ok=False)
+def test_extra(): pathlib.Path("extra.ran").touch(exist_ok=False)
 """
 
 
-def test_every_part_is_basic_or_extra(clone):
-    basic, extra = (parts_of(clone.run("scripts/test", *more)) for more in ([], ["extra"]))
-    assert sorted(basic + extra) == sorted(os.listdir(ROOT / "scripts/parts"))
-    assert sorted(parts_of(clone.run("scripts/test", "all"))) == sorted(basic + extra)
+@pytest.fixture
+def clone(clone):
+    clone.write("tests/test_two.py", TWO_TESTS)
+    return clone
 
 
-@pytest.mark.parametrize("name", ["grpc", "packages"])
-def test_a_failure_on_either_side_fails_the_extra_parts(clone, name):
-    clone.part(name, "echo it broke; exit 1")
-    done = clone.run("scripts/test", "extra")
+def ran(clone):
+    return {file.stem for file in clone.root.glob("tests/*.ran")}
+
+
+def ci(clone, *arguments):
+    return clone.run(".ci/run", *arguments, KEYSTEAD_RELEASES="releases")
+
+
+@pytest.mark.parametrize("failing", [None, "rust", "lint", "extra"])
+def test_ci_runs_each_test_once_and_goes_on_after_a_failure(clone, failing):
+    clone.cargo(f"touch tests/rust.ran; [ {failing} != rust ]")
+    clone.script("scripts/checks/clippy", f"[ {failing} != lint ]")
+    clone.script("scripts/checks/site", "touch tests/lint.ran")
+    clone.write("tests/test_more.py", f"def test_it(): assert {failing != 'extra'}")
+    done = ci(clone)
+    assert done.returncode == bool(failing), done.stdout
+    assert ran(clone) == {"rust", "core", "lint", "extra"}
+
+
+def test_after_the_deadline_the_promises_are_tested_and_the_rest_is_named(clone):
+    done = ci(clone, "--deadline=0")
+    assert (done.returncode, ran(clone)) == (0, {"core"}), done.stdout
+    assert "LEFT OUT; this runs them: scripts/test test_two.py\n" in done.stdout
+
+
+@pytest.mark.parametrize("words", [["--deadline=soon"], ["--deadline=5", "api"], ["--deadline"]])
+def test_a_wrong_deadline_runs_nothing(clone, words):
+    done = ci(clone, *words)
+    assert (done.returncode, ran(clone)) == (1, set())
+    assert "usage: .ci/run" in done.stdout
+
+
+@pytest.mark.parametrize("script", ["scripts/test", "scripts/lint"])
+@pytest.mark.parametrize("word", ["nothing", "../scripts/test", "", "-x"])
+def test_a_wrong_name_runs_nothing(clone, script, word):
+    done = clone.run(script, word)
+    assert (done.returncode, ran(clone)) == (1, set())
+    assert re.search(f"error: .*'{word}'", done.stdout)
+
+
+def test_a_path_may_start_in_the_current_folder(clone):
+    assert clone.run("scripts/test", "tests/test_two.py::test_extra").returncode == 0
+    assert ran(clone) == {"extra"}
+
+
+def test_a_strict_run_needs_the_skip_of_a_linter_listed(clone):
+    clone.script("scripts/checks/site", "skipped there is no frobnicator")
+    assert clone.run("scripts/lint", "site").returncode == 0
+    assert clone.run("scripts/lint", "site", KEYSTEAD_STRICT_TESTS="1").returncode == 1
+
+
+def test_each_ignored_rust_test_has_an_allowed_reason():
+    sources = "".join(file.read_text() for file in ROOT.glob("crates/**/*.rs"))
+    reasons = set(re.findall(r'#\[ignore(?: = "(.*)")?\]', sources))
+    allowed = set((ROOT / "tests/allowed-skips.txt").read_text().splitlines()) - {""}
+    assert set() < reasons <= allowed
+
+
+def test_an_interrupt_ends_the_run(clone):
+    clone.cargo("trap 'exit 2' INT; kill -INT 0; sleep 5")
+    done = clone.run("env", "--default-signal=INT", "setsid", "--wait", "scripts/test")
+    assert (done.returncode, ran(clone)) == (130, set())
+
+
+def test_a_run_that_passes_leaves_nothing_and_its_peak_is_shown(clone):
+    clone.cargo('head -c 2500000 /dev/urandom >"$(mktemp)"')
+    assert "held at most 3 MB" in clone.run("scripts/test", "rust").stdout
+    assert not list(clone.temporary.iterdir())
+
+
+def test_a_strict_run_fails_beyond_two_gigabytes(clone):
+    clone.program("du", "echo 2001")
+    done = clone.run("scripts/test", KEYSTEAD_STRICT_TESTS="1")
     assert done.returncode == 1
-    assert "it broke" in done.stdout and f"FAILED: {name}" in done.stdout
+    assert "may hold 2000 MB" in done.stdout
 
 
-def test_a_failed_part_fails_the_run_and_the_others_still_run(clone):
-    clone.part("lint", "exit 7")
-    done = clone.run("scripts/test", "lint", "unit")
-    assert (done.returncode, parts_of(done)) == (1, ["lint", "unit"])
-    assert "FAILED: lint" in done.stdout
-
-
-def test_the_report_repeats_the_end_of_a_failed_part_that_names_no_test(clone):
-    clone.part("lint", "seq 1000 1100; echo violation: the node grew; exit 1")
-    closing = clone.run("scripts/test", "lint", "unit").stdout.partition("FAILED: lint")[2]
-    assert "violation: the node grew" in closing and "1000" not in closing.split()
-
-
-def test_a_crash_of_pytest_is_no_skip(clone):
-    clone.part("unit", "skipped one check; echo INTERNALERROR; exit 3")
-    done = clone.run("scripts/test", "unit")
-    assert done.returncode == 1
-    assert "FAILED: unit" in done.stdout
-
-
-def test_a_part_whose_tests_were_all_skipped_has_not_passed(clone):
-    (clone.root / "skipping.py").write_text(SKIPPING)
-    clone.part("unit", f"{PYTEST} skipping.py -k test_skips")
-    assert re.search(r"^unit +skipped", clone.run("scripts/test", "unit").stdout, re.MULTILINE)
+def test_quotes_in_the_name_of_the_cache_delete_nothing(clone):
+    (clone.root / "and").mkdir()
+    clone.write("sources/build_version.cc", "")
+    cache = f"{clone.bin}/Bob's and Al's"
+    done = clone.run("crates/rocksdb-library/compile", "quick", "sources", KEYSTEAD_CACHE=cache)
+    assert "compiling RocksDB" in done.stdout
+    assert (clone.root / "and").exists()
 
 
 def test_missing_rust_is_named(clone):
     for name in "bash", "dirname", "realpath", "sed", "sha256sum", "cut", "git":
         (clone.bin / name).symlink_to(shutil.which(name))
-    done = clone.run("scripts/test", "unit", HOME=str(clone.bin), PATH=str(clone.bin))
+    done = clone.run("scripts/test", "rust", HOME=str(clone.bin), PATH=str(clone.bin))
     assert done.returncode == 1
     assert "Rust is missing" in done.stdout
 
 
 def test_relative_paths_hold_in_other_folders(clone):
-    clone.part("unit", 'cd /; echo "in $CACHE and $KEYSTEAD_BIN"')
-    done = clone.run("scripts/test", "unit", KEYSTEAD_CACHE="cache", KEYSTEAD_BIN="program")
+    clone.cargo('cd /; echo "in $CACHE and $KEYSTEAD_BIN"')
+    done = clone.run("scripts/test", "rust", KEYSTEAD_CACHE="cache", KEYSTEAD_BIN="program")
     assert f"in {clone.root}/cache and {clone.root}/program" in done.stdout
 
 
-def test_quotes_in_the_name_of_the_cache_delete_nothing(clone):
-    (clone.root / "and").mkdir()
-    done = clone.run("scripts/rocksdb", KEYSTEAD_CACHE=f"{clone.bin}/Bob's and Al's")
-    assert "compiling RocksDB" in done.stdout
-    assert (clone.root / "and").exists()
-
-
-def test_an_interrupt_ends_the_run(clone):
-    clone.part("lint", "trap 'exit 2' INT; trap '' PIPE; kill -INT 0; sleep 5")
-    clone.part("unit", "echo went on")
-    done = clone.run("env", "--default-signal=INT", "setsid", "--wait", "scripts/test")
-    assert done.returncode == 130
-    assert "went on" not in done.stdout
-
-
-@pytest.mark.parametrize("words", [["nothing"], ["../test"], ["lint unit"], ["all", "lint"]])
-def test_a_wrong_name_runs_nothing(clone, words):
-    done = clone.run("scripts/test", *words)
-    assert (done.returncode, parts_of(done)) == (1, [])
-    assert re.search(f"error: .*'{words[0]}'", done.stdout)
-
-
-@pytest.mark.parametrize(
-    "body, count",
-    [
-        (f"{PYTEST} skipping.py", 2),
-        ("skipped there is no frobnicator", 1),
-        ("skipped there is no frobnicator; exit 3", 1),
-        ("echo 'test it::works ... ignored, there is no frobnicator'", 1),
-    ],
-    ids=["pytest", "check", "part", "rust"],
-)
-def test_skips_are_counted_and_a_strict_run_needs_them_listed(clone, body, count):
-    (clone.root / "skipping.py").write_text(SKIPPING)
-    clone.part("unit", body)
-    done = clone.run("scripts/test", "unit")
-    assert done.returncode == 0, done.stdout
-    assert f"{count} in unit: there is no frobnicator\n" in done.stdout
-    assert re.search(rf"^total +\S+ +{count} ", done.stdout, re.MULTILINE)
-
-    strict = clone.run(".ci/run", "unit")
-    assert strict.returncode == 1
-    assert "there is no frobnicator  NOT ALLOWED" in strict.stdout
-    with (clone.root / "tests/allowed-skips.txt").open("a") as file:
-        file.write("there is no frobnicator\n")
-    assert clone.run(".ci/run", "unit").returncode == 0
-
-
-def test_ci_runs_the_extra_parts_after_a_failure_and_still_fails(clone):
-    clone.part("lint", "exit 1")
-    done = clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
-    assert done.returncode == 1
-    assert sorted(parts_of(done)) == sorted(os.listdir(ROOT / "scripts/parts"))
-
-
-def test_ci_fails_if_no_part_runs_a_function_that_is_not_slow(clone):
-    (clone.root / "tests/conformance/test_shared.py").write_text(SHARED)
-    pytest = f"cd tests/conformance; {PYTEST} -p share --share 1/10"
-
-    def ci(arguments):
-        clone.part("unit", f"{pytest} {arguments}")
-        return clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
-
-    done = ci("-m 'not slow'")
-    assert done.returncode == 0, done.stdout
-    assert "left out 1 of 3 test functions in Python.\n    1 that are slow\n" in done.stdout
-    done = ci("-k 'not test_always'")
-    assert done.returncode == 1
-    assert "are not slow:\n  tests/conformance/test_shared.py::test_always\n" in done.stdout
-
-
-def test_ci_does_not_miss_the_functions_of_a_skipped_part(clone):
-    (clone.root / "tests/deploy/helm").mkdir()
-    (clone.root / "tests/deploy/helm/test_shared.py").write_text(SHARED)
-    clone.part("helm", "skipped a measurement; exit 3")
-    done = clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
-    assert done.returncode == 0, done.stdout
-    assert "2 of the skipped part helm" in done.stdout
-
-
 def test_the_commit_chooses_the_sample(clone):
-    clone.part("unit", 'echo "sample $KEYSTEAD_SEED $(share 1000000)"')
+    clone.cargo('echo "sample $KEYSTEAD_SEED"')
 
     def sample(**variables):
-        done = clone.run("scripts/test", "unit", **variables)
-        return re.search(r"^sample (\d+) (\d+)/1000000$", done.stdout, re.MULTILINE).groups()
+        done = clone.run("scripts/test", "rust", **variables)
+        return re.search(r"^sample (\d+)$", done.stdout, re.MULTILINE).groups()
 
     first = sample()
     clone.program("date", "echo 86400000000000")
@@ -176,44 +136,7 @@ def test_the_commit_chooses_the_sample(clone):
     assert "KEYSTEAD_SEED must be" in clone.run("scripts/test", KEYSTEAD_SEED="x").stdout
 
 
-def test_each_file_is_in_one_share_and_the_core_files_in_all(clone):
-    names = [f"test_{letter}.py" for letter in "abcde"]
-    for name in names:
-        (clone.root / "tests" / name).touch()
-    clone.part("unit", 'echo "files:" $(share_of_files 2 "$ROOT/tests" test_c.py)')
-
-    def files(seed):
-        done = clone.run("scripts/parts/unit", KEYSTEAD_SEED=str(seed))
-        return tuple(done.stdout.removeprefix("files:").split())
-
-    one, other = {files(seed) for seed in range(1, 9)}
-    assert sorted(one + other) == sorted([*names, "test_c.py"])
-
-
-def test_the_shares_together_have_every_test(clone):
-    (clone.root / "shared.py").write_text(SHARED)
-
-    def collected(share):
-        command = [*shlex.split(PYTEST), "-p", "share", "--collect-only", "--share", share]
-        done = clone.run(*command, "shared.py", PYTHONPATH="tests/conformance")
-        return set(re.findall(r"::(test_\S+)", done.stdout))
-
-    everything, shares = collected("1/1"), [collected(f"{k}/3") for k in (1, 2, 3)]
-    assert len(everything) == 38
-    assert set.union(*shares) == everything
-    assert [sum("slow" in name for name in share) for share in shares] == [3, 2, 2]
-    assert all("test_always" in share for share in shares)
-
-
-def test_a_share_has_each_of_two_functions_with_one_name(clone):
-    cell = "    @pytest.mark.matrix\n    def test_cell(self): assert True\n"
-    classes = "".join(f"class Test{name}:\n{cell}" for name in "ABC")
-    (clone.root / "twins.py").write_text(f"import pytest\n{classes}")
-    command = [*shlex.split(PYTEST), "-p", "share", "--share", "1/3", "twins.py"]
-    assert "3 passed" in clone.run(*command, PYTHONPATH="tests/conformance").stdout
-
-
-def test_the_basic_parts_install_nothing_of_the_extra_ones(clone):
+def test_the_core_tests_install_nothing_of_the_extra_ones(clone):
     clone.lacks("dockerd", "prometheus", "javac", "node", "strace")
     done = clone.run("scripts/test")
     assert done.returncode == 0, done.stdout
@@ -223,7 +146,7 @@ def test_the_basic_parts_install_nothing_of_the_extra_ones(clone):
 def test_missing_packages_are_named_before_anything_is_done(clone):
     clone.lacks("g++", "dockerd")
     done = clone.run("scripts/test", "all")
-    assert (done.returncode, parts_of(done)) == (1, [])
+    assert (done.returncode, ran(clone)) == (1, set())
     assert "installs them as root: g++ docker.io\n" in done.stdout.partition("was called")[0]
 
 
@@ -239,8 +162,8 @@ def test_without_a_network_an_installed_toolchain_builds(clone, version, says):
         esac""",
     )
     clone.program("rustc", "echo rustc 1.2.3")
-    clone.part("unit", 'echo "builds with $RUSTUP_TOOLCHAIN"')
-    done = clone.run("scripts/test", "unit", RUSTUP_TOOLCHAIN="", HOME=str(clone.bin))
+    clone.cargo('echo "builds with $RUSTUP_TOOLCHAIN"')
+    done = clone.run("scripts/test", "rust", RUSTUP_TOOLCHAIN="", HOME=str(clone.bin))
     assert "builds with stable" in done.stdout
     assert says in done.stdout if says else "rustup" not in done.stdout
 
@@ -252,9 +175,8 @@ def test_nothing_beside_the_clone_is_executed(clone):
     program.chmod(0o755)
     # It has no Cargo.toml, so it fails when it begins to compile.
     done = clone.run("scripts/rocksdb")
-    assert "compiling RocksDB" in done.stdout
-    assert "executed" not in done.stdout + clone.run("scripts/test", "unit").stdout
-    assert "executed" in clone.run(".ci/run", "unit").stdout
+    assert "executed" not in done.stdout + clone.run("scripts/test", "rust").stdout
+    assert "executed" in ci(clone, "--deadline=none").stdout
 
 
 def test_a_prebuilt_rocksdb(clone):

@@ -13,9 +13,9 @@ import re
 import botocore.exceptions
 import grpc
 import pytest
-from support import sealing
 from google.protobuf import text_format
 from google.protobuf.empty_pb2 import Empty
+from support import sealing
 from support.node import ACCOUNT
 from support.policies import policy, statement, text_of
 from support.protos import generated  # noqa: F401

@@ -14,6 +14,7 @@ from support.policies import policy, statement, text_of
 from support.protos import PACKAGE, generated
 from support.sealing import PASSPHRASE, add, seals, tell
 from support.walk_world import encoded
+from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 
 PATIENCE_SECONDS = 30
 A_DAY, A_MONTH = datetime.timedelta(days=1), datetime.timedelta(days=31)
@@ -26,6 +27,7 @@ def root_status(node):
 
 
 class TestDomainKey:
+    @pytest.mark.core
     def test_is_replaced_and_everything_is_wrapped_anew(self, cluster, kms, generated):
         importlib.import_module(f"{PACKAGE}.service_pb2")
         # More than one second's work.

@@ -54,6 +54,7 @@ def kill_in_rotation(cluster, after):
 
 
 class TestWhileItServes:
+    @pytest.mark.core
     def test_nothing_is_lost_and_sessions_end(self, cluster):
         before = replaced(cluster.nodes[0])
         with writing(cluster.nodes[1]) as written:

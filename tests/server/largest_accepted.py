@@ -9,8 +9,8 @@ import itertools
 import socket
 
 from server import largest
-from support import walk_world
 from server.largest import compact
+from support import walk_world
 from support.node import ACCOUNT, OTHER_REGION
 
 IAM, ROOT = f"arn:aws:iam::{ACCOUNT}:", f"arn:aws:iam::{ACCOUNT}:root"

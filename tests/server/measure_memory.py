@@ -18,10 +18,8 @@ import threading
 import time
 import traceback
 
-from server import largest
-from server import multiplying
 import trustme
-from server import unfinished
+from server import largest, multiplying, unfinished
 from server.largest_accepted import NOT_PREPARED, World
 from support.memory_limit import cgroup, confine, peak
 from support.node import OTHER_REGION, REGION, Node, Server

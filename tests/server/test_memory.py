@@ -3,16 +3,14 @@
 import socket
 import types
 
-from support import http2
-from server import largest
-from server import measure_memory
 import pytest
-from server import unfinished
 import urllib3
+from protocols.xks.test_xks import Xks
+from server import largest, measure_memory, unfinished
+from server.unfinished import MEBIBYTE, Crowd
+from support import http2
 from support.memory_limit import peak
 from support.node import Node, eventually, serving
-from protocols.xks.test_xks import Xks
-from server.unfinished import MEBIBYTE, Crowd
 from support.walk_world import MAC, Account
 
 NO_MEMORY = "ThrottlingException", "The node's memory for large requests is used up. Try again."

@@ -4,9 +4,18 @@ import contextlib
 import subprocess
 import uuid
 
-from support import ports
 import pytest
-from support.node import ACCOUNT, ENDPOINTS, REGION, Server, binary, clean_environment, eventually, serving
+from support import ports
+from support.node import (
+    ACCOUNT,
+    ENDPOINTS,
+    REGION,
+    Server,
+    binary,
+    clean_environment,
+    eventually,
+    serving,
+)
 from support.oidc import AUDIENCE, Issuer, Site, publish
 
 PATIENCE_SECONDS = 30

@@ -3,10 +3,9 @@
 import json
 import subprocess
 
-from server import largest
-from server import multiplying
 import pytest
 from botocore.exceptions import ClientError
+from server import largest, multiplying
 from server.largest import compact
 from server.largest_accepted import ALLOW, ROOT, document
 from support.memory_limit import peak

@@ -9,7 +9,15 @@ import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
-from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, Node, Server, binary, clean_environment
+from support.node import (
+    ACCOUNT,
+    CREDENTIALS,
+    OTHER_ACCOUNT,
+    Node,
+    Server,
+    binary,
+    clean_environment,
+)
 from support.services import printed
 
 

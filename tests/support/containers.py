@@ -11,7 +11,7 @@ import subprocess
 from support.node import ROOT, clean_environment, eventually
 from support.pages import blocks
 
-PACKAGES = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])
+PACKAGES = pathlib.Path(os.environ.get("KEYSTEAD_PACKAGES", ROOT / "dist"))
 PATIENCE_SECONDS = 120
 # By the end of its file's name.
 FORMS = ("deb", "rpm", "tar.gz", "whl")

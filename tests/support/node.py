@@ -1,6 +1,7 @@
 """A Keystead node in a process of its own, and requests to it that are signed by hand."""
 
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -44,6 +45,8 @@ LENIENT_HINT = " (`keystead dev --lenient` accepts any credentials, Region and t
 START_SECONDS = 60
 # It reads the models of the services, which takes longer than all else about a client.
 SESSION, MAKING = boto3.session.Session(), threading.Lock()
+# The processes of all nodes that the tests of the current file have started.
+LAUNCHED = []
 
 
 def binary():
@@ -64,6 +67,7 @@ def harness():
     return path
 
 
+@functools.cache
 def features():
     """What the program says that it was built with, e.g. {"test-clock"}."""
     said = subprocess.run([binary(), "--version"], check=True, capture_output=True, text=True)
@@ -74,6 +78,14 @@ def fips_module(program=None):
     """The FIPS module that a program says it has; None for the ordinary build."""
     said = subprocess.check_output([program or binary(), "--version"], text=True)
     return said.partition(" with ")[2].strip() or None
+
+
+def kill_launched():
+    """Ends the nodes that a test has left running, as one does that fails half way."""
+    while LAUNCHED:
+        process = LAUNCHED.pop()
+        process.kill()
+        process.wait()
 
 
 def new_client(service, **about):
@@ -152,6 +164,7 @@ class Process:
             stdout=self.printed,
             stderr=self.log,
         )
+        LAUNCHED.append(self.process)
 
     def await_serving(self):
         """Returns when the process serves."""

@@ -1,14 +1,14 @@
 """A SeaweedFS with a bucket under Object Lock, and clusters that write their archives there."""
 
 import contextlib
-import os
 import uuid
 
-from support.archive_sites import await_archived, settings
 from botocore.exceptions import ClientError
+from support.archive_sites import await_archived, settings
 from support.cluster import running
 from support.node import eventually
 from support.seaweed import Seaweed
+from support.tools import tool
 
 BUCKET = "archive"
 WRITER = ("writer", "writer-secret")
@@ -21,7 +21,7 @@ LOCK = {
 
 @contextlib.contextmanager
 def seaweed(folder):
-    with contextlib.closing(Seaweed(os.environ["KEYSTEAD_WEED"], folder)) as store:
+    with contextlib.closing(Seaweed(tool("seaweedfs"), folder)) as store:
         store.admit({WRITER: [f"{right}:{BUCKET}" for right in ("Read", "Write", "List")]})
         store.start_storage()
         store.start_gateway()

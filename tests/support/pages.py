@@ -16,7 +16,7 @@ KUBERNETES_PAGES = (
 )
 PART = re.compile(r"^(#+) ([^\n]+)$|^ *```(\w+)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 SHELL = ("sh", "bash", "console")
-NOT_RUN = pathlib.Path(__file__).with_name("not-run.md")
+NOT_RUN = ROOT / "tests/manual/not-run.md"
 
 
 def not_run():

@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import os
 import subprocess
 import uuid
 import xml.etree.ElementTree as tree
@@ -14,6 +13,7 @@ import botocore.awsrequest
 import botocore.credentials
 import urllib3
 from support.node import EXPORT, REGION
+from support.tools import tool
 
 S3 = "s3.amazonaws.com"
 NAMESPACE = "{https://sts.amazonaws.com/doc/2011-06-15/}"
@@ -140,7 +140,7 @@ def object_store(service):
     key, secret = service.keys
     own = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
     process = subprocess.Popen(
-        [os.environ["KEYSTEAD_OBJECT_STORE"]],
+        [tool("rust_sdk") / "bin/object-store"],
         env=service.node.shell(**own),
         stdout=subprocess.PIPE,
         text=True,

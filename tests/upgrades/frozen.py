@@ -4,9 +4,8 @@ import datetime
 import os
 import time
 
-from data import answers
-from data import backends
 import pytest
+from data import answers, backends
 from support.archives import unpack
 from support.node import ROOT, Server
 

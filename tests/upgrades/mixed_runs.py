@@ -19,12 +19,12 @@ from collections import Counter
 from support.cluster import running
 from support.key_stores import ENDPOINT
 from support.node import OTHER_ACCOUNT, OTHER_REGION, REGION, eventually
-from upgrades.random_history import History
-from upgrades.random_requests import operations
 from support.regions import Connected
 from support.releases import RELEASES
 from support.sealing import unformed
 from support.xks_proxy import Proxy
+from upgrades.random_history import History
+from upgrades.random_requests import operations
 
 REQUESTS_PER_HISTORY = 12_500
 # The state forgets a result after ten minutes; a batch takes far less.

@@ -10,7 +10,10 @@ import pytest
 from support.expect import refused
 from upgrades.frozen import ARCHIVES, Found, outlives_a_restore
 
-pytestmark = pytest.mark.parametrize("path", ARCHIVES, ids=lambda path: path.name)
+pytestmark = [
+    pytest.mark.core,
+    pytest.mark.parametrize("path", ARCHIVES, ids=lambda path: path.name),
+]
 
 
 @pytest.fixture

@@ -9,8 +9,10 @@ import urllib3
 from data.additions import MESSAGE
 from support.audit_answers import FAKETIME, shifted
 from support.audit_trail import keystead, output, parse_lines
-from upgrades.frozen import ARCHIVES, Found, has, outlives_a_restore
 from support.node import clean_environment
+from upgrades.frozen import ARCHIVES, Found, has, outlives_a_restore
+
+pytestmark = pytest.mark.core
 
 # Earlier releases had none of these.
 WITHOUT = ("e3eb8a6.tar.gz", "74d126e.tar.gz", "afd3e0a.tar.gz")

@@ -4,12 +4,14 @@ import base64
 import json
 import subprocess
 
-from data import additions_0_3
 import pytest
+from data import additions_0_3
 from data.additions_0_3 import AUDITOR, CONTEXT, FILES
 from support.audit_trail import exported, keystead, output, parse_lines, request_id
-from upgrades.frozen import ARCHIVES, Found
 from support.node import binary, clean_environment, eventually
+from upgrades.frozen import ARCHIVES, Found
+
+pytestmark = pytest.mark.core
 
 # Earlier releases had no signed trail, and encrypted no files.
 WITHOUT = ("e3eb8a6.tar.gz", "74d126e.tar.gz")

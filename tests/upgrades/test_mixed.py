@@ -4,10 +4,10 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
-from upgrades.mixed_runs import backups, differences, run
 from support.node import ACCOUNT, eventually
 from support.releases import CLUSTER_VERSION, FIRST, RELEASES
 from support.sealing import unformed
+from upgrades.mixed_runs import backups, differences, run
 
 pytestmark = pytest.mark.release
 

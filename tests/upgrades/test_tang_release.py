@@ -4,9 +4,9 @@ import base64
 import json
 import subprocess
 
-from support import ports
 import pytest
 import urllib3
+from support import ports
 from support.audit_trail import keystead, output, started
 from support.node import Server, binary, eventually
 from support.releases import RELEASES

@@ -5,7 +5,6 @@ import json
 import os
 
 import pytest
-from upgrades import upgrade_runs
 from support.cluster import running
 from support.importing import import_material, new_external_key
 from support.node import OTHER_REGION, eventually
@@ -13,6 +12,7 @@ from support.regions import Connected, await_agreement, relatives, replicated
 from support.releases import CLUSTER_VERSION, RELEASES
 from support.sealing import unformed
 from support.writers import await_more, check_opens, writing
+from upgrades import upgrade_runs
 
 PATIENCE_SECONDS = 60
 # Two key policies that do not let their author put another one, or do: the first release reads a

@@ -8,8 +8,8 @@ import os
 import subprocess
 import threading
 
-from support import ports
 import pytest
+from support import ports
 from support.certificates import Authority
 from support.link import Link
 from support.node import serving

@@ -15,13 +15,13 @@ import threading
 import time
 from collections import Counter
 
-from support.balancer import Balancer
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-from upgrades.leader_changes import REPEATED, move_between_versions
+from support.balancer import Balancer
 from support.node import ACCOUNT, eventually, new_client
 from support.releases import CLUSTER_VERSION, RELEASES
 from support.sealing import unformed
+from upgrades.leader_changes import REPEATED, move_between_versions
 
 CALLERS = 6
 PATIENCE_SECONDS = 30

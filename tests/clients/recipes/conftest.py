@@ -7,9 +7,9 @@ import re
 
 import boto3
 import pytest
-from support.pages import blocks
 from clients.recipes.recipes import Recipe
 from clients.recipes.shell import Shell
+from support.pages import blocks
 
 CONFIGURATION = """
 region = "eu-central-1"
@@ -29,17 +29,6 @@ OFFLINE = {
     "TUF_MIRROR": "https://127.0.0.1:1",
 }
 INSTALLERS = {"JS": "npm", "SMALL": "micromamba", "LARGE": "micromamba", "JAVA": "mvn", "GO": "go"}
-
-
-def pytest_addoption(parser):
-    parser.addoption("--all", action="store_true", help="also run the recipes of large clients")
-
-
-def pytest_collection_modifyitems(config, items):
-    if not config.getoption("all"):
-        large = [item for item in items if item.get_closest_marker("large")]
-        config.hook.pytest_deselected(items=large)
-        items[:] = [item for item in items if item not in large]
 
 
 @pytest.hookimpl(wrapper=True)
@@ -89,7 +78,7 @@ class Administrator:
 def node(tmp_path_factory):
     """A shell beside a running node, with the access key of the root."""
     routes = pathlib.Path("/proc/net/route").read_text().splitlines()[1:]
-    assert not routes, "these tests need a network of their own: run scripts/parts/clients"
+    assert not routes, "these tests need a network of their own, which the script `within` makes"
     folder = tmp_path_factory.mktemp("node")
     (folder / "keystead").symlink_to(os.environ["KEYSTEAD_BIN"])
     (folder / "keystead.toml").write_text(CONFIGURATION)

@@ -7,8 +7,8 @@ lines of a server's log. Any other block is a file: the sentence before it ends 
 import dataclasses
 import re
 
-from support.pages import CLIENT_PAGES, PART, ROOT, SHELL, shown
 from clients.recipes.shell import WAIT_SECONDS, wait_until
+from support.pages import CLIENT_PAGES, PART, ROOT, SHELL, shown
 
 
 @dataclasses.dataclass(frozen=True)

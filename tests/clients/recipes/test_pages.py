@@ -4,17 +4,17 @@ import re
 
 import pytest
 from clients.recipes import test_recipes
-from support.pages import CLIENT_PAGES, ROOT
 from clients.recipes.recipes import prints, sections
+from support.pages import CLIENT_PAGES, ROOT
 
 TEXT = "".join((ROOT / page).read_text() for page in CLIENT_PAGES)
 PINS = (
-    "clients/conda-large.txt",
-    "clients/conda-small.txt",
-    "clients/go/go.mod",
-    "clients/java/pom.xml",
-    "clients/requirements.txt",
-    "conformance/js/package.json",
+    "clients/recipes/conda-large.txt",
+    "clients/recipes/conda-small.txt",
+    "clients/recipes/go/go.mod",
+    "clients/recipes/java/pom.xml",
+    "clients/recipes/requirements.txt",
+    "clients/sdks/js/package.json",
 )
 VERSION = re.compile(r"\d+(?:\.\d+)+")
 

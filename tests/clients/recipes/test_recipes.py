@@ -74,7 +74,7 @@ def test_openbao(recipe, administrator):
     unseals_itself("bao", recipe, administrator, recipe.logs)
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Vault")
 def test_vault(recipe, administrator, installed, shell):
     installed("LARGE")
@@ -106,7 +106,7 @@ def test_cosign(recipe, installed):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("SeaweedFS")
 def test_seaweedfs(recipe, administrator, installed, shell):
     installed("LARGE")
@@ -120,7 +120,7 @@ def test_seaweedfs(recipe, administrator, installed, shell):
         recipe.logs()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Terraform")
 def test_terraform(recipe, administrator, installed, shell):
     shell.environment["TF_CLI_ARGS_init"] = f"-plugin-dir={installed('LARGE')}/plugins"
@@ -132,7 +132,7 @@ def test_terraform(recipe, administrator, installed, shell):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("OpenTofu")
 def test_opentofu(recipe, administrator, installed, shell):
     installed("LARGE")
@@ -148,7 +148,7 @@ def test_boto3(recipe):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Java v2")
 def test_java_v2(recipe, java):
     recipe.works()
@@ -156,7 +156,7 @@ def test_java_v2(recipe, java):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Java v1")
 def test_java_v1(recipe, administrator, trust_store):
     recipe.works()
@@ -164,7 +164,7 @@ def test_java_v1(recipe, administrator, trust_store):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Go v2")
 def test_go_v2(recipe, go):
     recipe.works()
@@ -191,7 +191,7 @@ def test_tink(recipe, administrator):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Smallstep")
 def test_smallstep(recipe, administrator, go):
     recipe.works()
@@ -199,7 +199,7 @@ def test_smallstep(recipe, administrator, go):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("gocloud")
 def test_gocloud(recipe, administrator, go):
     recipe.works()
@@ -207,7 +207,7 @@ def test_gocloud(recipe, administrator, go):
     recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("S3 encryption client")
 def test_s3_encryption_client(recipe, administrator, installed, shell):
     installed("LARGE")
@@ -220,7 +220,7 @@ def test_s3_encryption_client(recipe, administrator, installed, shell):
         recipe.fails()
 
 
-@pytest.mark.large
+@pytest.mark.long
 @pytest.mark.recipe("Database Encryption SDK")
 def test_database_encryption_sdk(recipe, administrator, trust_store):
     recipe.works()

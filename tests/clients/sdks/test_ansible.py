@@ -1,22 +1,20 @@
 """Ansible's modules for keys and for entities of IAM; the playbooks are in ansible."""
 
-import os
 import pathlib
 import subprocess
 import uuid
 
 import pytest
+from support.tools import tool
 
-pytestmark = pytest.mark.ansible
+pytestmark = [pytest.mark.sdk, pytest.mark.dev("it takes too long to repeat")]
 
 PLAYBOOKS = pathlib.Path(__file__).parent / "ansible"
 
 
 @pytest.mark.parametrize("playbook, name", [("kms_key", "alias=alias/"), ("iam", "name=")])
 def test_playbook(node, tmp_path, playbook, name):
-    venv = os.environ.get("KEYSTEAD_ANSIBLE")
-    if venv is None:
-        pytest.skip("runs as a part of its own: scripts/test ansible")
+    venv = tool("ansible")
     settings = {
         "ANSIBLE_HOME": str(tmp_path),
         "ANSIBLE_LOCAL_TEMP": str(tmp_path),

@@ -9,7 +9,7 @@ import sys
 import pytest
 from support.node import clean_environment
 
-pytestmark = pytest.mark.matrix
+pytestmark = [pytest.mark.core, pytest.mark.matrix]
 
 AWS = pathlib.Path(sys.executable).with_name("aws")
 

@@ -4,13 +4,13 @@ import base64
 import json
 
 import pytest
+from clients.sdks.test_cli_permissions import Shell
+from identity.test_query_in_url import get
 from support.expect import refused
 from support.node import ACCOUNT
 from support.people import unique_name
 from support.policies import allow
 from support.sessions import trust
-from clients.sdks.test_cli_permissions import Shell
-from identity.test_query_in_url import get
 
 
 @pytest.mark.slow

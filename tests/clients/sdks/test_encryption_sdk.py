@@ -22,6 +22,8 @@ from aws_encryption_sdk.key_providers.kms import (
 )
 from support.node import ACCOUNT, OTHER_REGION
 
+pytestmark = pytest.mark.core
+
 SIZE = 10 << 20
 CONTEXT = {"file": "report", "version": "1"}
 

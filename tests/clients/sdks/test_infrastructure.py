@@ -28,7 +28,7 @@ def plugins():
     return None
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.dev("the provider's run has a node of its own")
 def test_from_making_to_destroying(tmp_path):
     mirror = plugins()

@@ -1,11 +1,11 @@
 """The AWS SDK for JavaScript; the story itself is told in js/story.mjs."""
 
-import os
 import pathlib
 import shutil
 import subprocess
 
 import pytest
+from support.tools import tool
 
 pytestmark = pytest.mark.sdk
 
@@ -13,9 +13,7 @@ HERE = pathlib.Path(__file__).parent
 
 
 def test_story(node, tmp_path):
-    packages = os.environ.get("KEYSTEAD_JS")
-    if packages is None:
-        pytest.skip("KEYSTEAD_JS does not name the installed packages; see scripts/parts")
+    packages = tool("javascript_sdk")
     version = subprocess.run(["node", "--version"], check=True, capture_output=True, text=True)
     if int(version.stdout.lstrip("v").partition(".")[0]) < 20:
         pytest.skip(f"the SDK needs Node.js 20 or newer; this is {version.stdout.strip()}")

@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import os
 import re
 import subprocess
 import sysconfig
@@ -11,9 +10,11 @@ from pathlib import Path
 from packager import architectures, base, image
 from packager.release import Release
 from packager.tree import Entry, tar, under
+from support.releases import CACHE
+from support.tools import tool
 
 ARCHITECTURE = architectures.native().name
-DEBS = Path(os.environ["KEYSTEAD_CACHE"]) / "helm-debs"
+DEBS = CACHE / "helm-debs"
 BOTO3 = "boto3 botocore dateutil jmespath s3transfer urllib3 six.py"
 UNUSED = re.compile(r"__pycache__|botocore/data/(?!kms/|sts/|s3/)[^/]+/")
 
@@ -47,7 +48,7 @@ def client(folder):
 
 
 def seaweedfs(folder):
-    weed = Entry(Path(os.environ["KEYSTEAD_WEED"]).read_bytes(), 0o755)
+    weed = Entry(tool("seaweedfs").read_bytes(), 0o755)
     return archive("seaweedfs", base.system(base.packages(DEBS)) | {"usr/bin/weed": weed}, folder)
 
 

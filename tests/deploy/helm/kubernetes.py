@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 from support.node import clean_environment
+from support.releases import CACHE
 
 SCRIPT = Path(__file__).with_name("cluster")
 VERSION = "1.34"
@@ -32,7 +33,7 @@ def own_cluster(family="4"):
     with tempfile.TemporaryDirectory(prefix="keystead-") as name:
         folder = Path(name)
         state, environment = folder / "cluster", clean_environment(CLUSTER_FAMILY=family)
-        tools = Path(os.environ["KEYSTEAD_CACHE"]) / f"kubernetes-{VERSION}"
+        tools = CACHE / f"kubernetes-{VERSION}"
         environment |= {"CLUSTER_VERSION": VERSION, "CLUSTER_TOOLS": str(tools)}
         environment["CLUSTER_VOLUMES"] = "200"
         try:

@@ -7,9 +7,9 @@ import secrets
 import shlex
 import subprocess
 
-from deploy.helm import images
 import trustme
 import yaml
+from deploy.helm import images
 from support.node import EXPORT, ROOT, binary, clean_environment, eventually
 from support.pages import blocks
 

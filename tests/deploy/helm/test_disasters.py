@@ -11,7 +11,7 @@ from deploy.helm.namespace import CHART, PODS, VERSION
 from support.pages import blocks
 from support.releases import THIRD
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 RUNBOOKS = "docs/recover/helm-runbooks.md"
 SECRETS = "secrets keystead-seal keystead-join keystead-tls"

@@ -9,7 +9,7 @@ from deploy.helm.kubernetes import own_cluster
 from deploy.helm.namespace import CHART, PODS, VERSION, Namespace
 from support.node import ROOT
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 TRY = f"helm install keystead {CHART} --set trial=true --wait"
 WORKS = "Succeeded"

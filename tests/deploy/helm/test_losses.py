@@ -4,12 +4,12 @@ import json
 import re
 import time
 
-from deploy.helm import images
 import pytest
+from deploy.helm import images
 from deploy.helm.advice import follow_advice, job_log, run_steps, upload
 from deploy.helm.namespace import CHART, CONFINED, PODS, VERSION
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 RUNBOOKS = "docs/recover/helm-runbooks.md"
 STORAGE = {"AWS_ACCESS_KEY_ID": "storage", "AWS_SECRET_ACCESS_KEY": "storage-secret"}

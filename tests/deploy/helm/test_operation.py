@@ -9,7 +9,7 @@ import yaml
 from deploy.helm.namespace import ACCOUNT
 from support.pages import blocks
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 RUNBOOKS = "docs/recover/helm-runbooks.md"
 DECLARE = "Declare accounts and roles"

@@ -6,7 +6,7 @@ import pytest
 from deploy.helm.namespace import PODS, REGION, VERSION
 from support.pages import blocks
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 NO_FILE = {"file": {"secret": ""}}
 

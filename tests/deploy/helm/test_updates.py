@@ -7,7 +7,7 @@ import pytest
 from deploy.helm.namespace import CHART, VERSION
 from support.releases import CLUSTER_VERSION, RELEASES
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 UPDATES = int(os.environ.get("KEYSTEAD_UPDATES", "2"))
 SLOWEST_SECONDS = 2

@@ -5,10 +5,10 @@ import os
 import pathlib
 
 import pytest
-from support import releases
-from support.containers import file_of, run
 from packager import base, formats, image
 from packager.release import Release, help_files
+from support import releases
+from support.containers import file_of, run
 
 
 @pytest.fixture(scope="session")

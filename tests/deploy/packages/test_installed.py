@@ -3,7 +3,15 @@
 import contextlib
 
 import pytest
-from support.containers import FORMS, VENV, Machine, as_released, await_voters, first_encryption, run
+from support.containers import (
+    FORMS,
+    VENV,
+    Machine,
+    as_released,
+    await_voters,
+    first_encryption,
+    run,
+)
 from support.pages import blocks
 
 SERVICE = blocks("docs/start/packages.md")

@@ -5,12 +5,12 @@ import os
 import subprocess
 
 import pytest
-from support.containers import PACKAGES, bash, file_of, run
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from support.node import ROOT
 from packaging.utils import parse_wheel_filename
 from packaging.version import Version
+from support.containers import PACKAGES, bash, file_of, run
+from support.node import ROOT
 from support.pages import blocks
 
 SCRIPT = ROOT / "scripts/package"
@@ -71,7 +71,7 @@ def test_the_same_bytes_twice_and_a_signature(program, debs, tmp_path):
         ("--sign=missing", "No secret key"),
         ("--sign=", "--sign"),
         ("--fips", "is not the FIPS build"),
-        (f"--output={PACKAGES}", "is not empty"),
+        pytest.param(f"--output={PACKAGES}", "is not empty", id="the output is not empty"),
     ],
 )
 def test_a_mistake_is_named_and_nothing_is_made(argument, cause, program, tmp_path):

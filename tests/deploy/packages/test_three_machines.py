@@ -9,10 +9,13 @@ import subprocess
 import urllib.request
 
 import pytest
-from support.containers import Machine, bash, run
 from manual.machine import eventually, typed
-from support.pages import blocks
 from manual.prepared_site import KIT, NODES, PASSPHRASE, PRODUCTION, Site, commands
+from support.containers import Machine, bash, run
+from support.pages import blocks
+from support.tools import tool
+
+pytestmark = pytest.mark.long
 
 USER = "useradd --create-home alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice"
 AS_USER = ("--user=alice", "--workdir=/home/alice")
@@ -65,7 +68,7 @@ def site(tmp_path):
     bash(make_ca.replace("DNS:kms-0.example", f"DNS:s3.example,IP:{address}"), cwd=tmp_path)
     options = f"-H {address} -p 443 --ssl-cert tls.crt --ssl-key tls.key".split()
     store = subprocess.Popen(
-        [os.environ["MOTO_SERVER"], *options],
+        [tool("manual_clients") / "bin/moto_server", *options],
         cwd=tmp_path,
         env={"S3_IGNORE_SUBDOMAIN_BUCKETNAME": "true"},
         stderr=subprocess.DEVNULL,

@@ -2,20 +2,18 @@
 
 import json
 import os
-import shutil
 import subprocess
 
-import pytest
 import yaml
 from deploy.rendering.manifests import DEPLOY, Manifests
+from support.tools import tool
 
 CHART = DEPLOY / "helm/keystead"
-needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="there is neither Helm nor Go")
 
 
 def helm(*arguments, values):
     return subprocess.run(
-        ["helm", *arguments, CHART, "--values", "-"],
+        [tool("helm"), *arguments, CHART, "--values", "-"],
         input=json.dumps({"image": {"tag": "0.5.0-dev"}} | values),
         env=os.environ | {"KUBECONFIG": os.devnull},
         capture_output=True,

@@ -8,7 +8,7 @@ import pytest
 from support.node import clean_environment
 
 
-@pytest.fixture(scope="session", autouse=True)
+@pytest.fixture(scope="module", autouse=True)
 def no_aws_settings():
     """The clients in this process know only what they are told."""
     kept, clean = dict(os.environ), clean_environment()

@@ -8,10 +8,9 @@ import tomllib
 import kubernetes_validate
 import pytest
 import yaml
-from deploy.rendering.chart import CHART, helm, needs_helm, render
+from deploy.rendering.chart import CHART, helm, render
 from deploy.rendering.manifests import DEPLOY, Manifests, container_of, environment_of
-
-pytestmark = needs_helm
+from support.tools import tool
 
 ODD = 'a "token"\\ é\n[tls]'
 PROMETHEUS = [{"namespaceSelector": {"matchLabels": {"team": "monitoring"}}}]
@@ -181,7 +180,7 @@ def test_it_can_be_a_subchart(tmp_path):
     parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": needs}
     (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
     given = "enabled=true", "fullnameOverride=kms", "image.tag=v1", "image.pullPolicy=Never"
-    command = ["helm", "template", tmp_path, *(f"--set=keystead.{value}" for value in given)]
+    command = [tool("helm"), "template", tmp_path, *(f"--set=keystead.{value}" for value in given)]
     objects = filter(None, yaml.safe_load_all(subprocess.check_output(command)))
     spec = Manifests(list(objects)).one("StatefulSet", "kms")["spec"]["template"]["spec"]
     assert container_of(spec)["imagePullPolicy"] == "Never"

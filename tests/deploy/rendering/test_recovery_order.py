@@ -5,9 +5,7 @@ import json
 import threading
 
 import pytest
-from deploy.rendering.chart import helm, needs_helm
-
-pytestmark = needs_helm
+from deploy.rendering.chart import helm
 
 GROUPS = {
     "/api/v1": ["ConfigMap", "PersistentVolumeClaim"],

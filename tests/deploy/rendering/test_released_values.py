@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 import yaml
-from deploy.rendering.chart import CHART, needs_helm, render
+from deploy.rendering.chart import CHART, render
 from support.node import ROOT
 
 # The first release had no chart.
@@ -32,7 +32,6 @@ def test_every_value_still_exists(released):
     assert set(names(released)) - set(names(now)) == set()
 
 
-@needs_helm
 def test_an_upgrade_that_reuses_the_values_keeps_the_members_and_their_volumes(released):
     def identity(manifests):
         [members] = [each for each in manifests.objects if each["kind"] == "StatefulSet"]

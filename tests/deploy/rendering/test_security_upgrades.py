@@ -9,7 +9,7 @@ import tomllib
 
 import pytest
 import yaml
-from deploy.rendering.chart import helm, needs_helm
+from deploy.rendering.chart import helm
 from deploy.rendering.manifests import DEPLOY
 
 TLS = {"require_tls_for_secrets": True}
@@ -58,7 +58,6 @@ def rendered(api_server, template, values):
     return yaml.safe_load(done.stdout)
 
 
-@needs_helm
 @pytest.mark.parametrize(
     ("installed", "values", "expected"),
     [
@@ -79,7 +78,6 @@ def test_helm(api_server, installed, values, expected):
     assert tomllib.loads(config_map["data"]["keystead.toml"]).get("security", {}) == expected
 
 
-@needs_helm
 @pytest.mark.parametrize(
     ("rotated", "values", "rotates"),
     [

@@ -3,8 +3,8 @@
 import shutil
 
 import pytest
-from support.containers import PACKAGES, file_of, run
 from deploy.testcontainers.projects import HERE, PAGE, shell
+from support.containers import PACKAGES, file_of, run
 
 
 @pytest.fixture(scope="session")

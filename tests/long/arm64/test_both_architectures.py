@@ -4,10 +4,10 @@ import os
 import pathlib
 
 from support.cluster import running
-from upgrades.mixed_runs import BATCH, Run
 from support.node import OTHER_REGION
 from support.regions import Connected
 from support.sealing import unformed
+from upgrades.mixed_runs import BATCH, Run
 
 
 def test_a_cluster_of_both_agrees_on_its_state():

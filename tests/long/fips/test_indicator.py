@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from support.approval import fips_fields, records
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives.asymmetric import rsa
+from support.approval import fips_fields, records
 from support.node import fips_module, serving
 from support.oidc import AUDIENCE, Issuer, Key, signed
 

@@ -7,8 +7,8 @@ import re
 import subprocess
 
 import pytest
-from support.approval import PAGE, table
 from long.fips.builds import FIPS
+from support.approval import PAGE, table
 from support.node import ROOT
 
 PACKAGES = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])

@@ -3,9 +3,9 @@
 import itertools
 
 import pytest
+from long.fips.builds import FIPS, ORDINARY
 from support.approval import Requests
 from support.balancer import Balancer
-from long.fips.builds import FIPS, ORDINARY
 from support.nitro import Nitro
 from support.node import OTHER_REGION, Server
 from support.regions import Connected, replicated

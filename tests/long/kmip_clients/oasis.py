@@ -4,9 +4,9 @@ import datetime
 import re
 import time
 
-from protocols.kmip import ttlv
 from kmip.core import enums
 from kmip.core.enums import Tags
+from protocols.kmip import ttlv
 from protocols.kmip.ttlv import Item
 
 KINDS = (

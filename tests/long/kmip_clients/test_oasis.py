@@ -10,11 +10,11 @@ import time
 import xml.etree.ElementTree as ET
 
 import pytest
-from support.audit_trail import development_node
 from kmip.core import enums
-from support.node import clean_environment
 from long.kmip_clients.oasis import Case
 from protocols.kmip.ttlv import Connection, identifier, item
+from support.audit_trail import development_node
+from support.node import clean_environment
 
 SERVED = [
     "DiscoverVersions",

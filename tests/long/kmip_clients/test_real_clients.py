@@ -8,22 +8,22 @@ import subprocess
 import hvac
 import pymongo
 import pytest
-from protocols.kmip import ttlv
-from support.audit_trail import output
 from botocore.exceptions import ClientError
 from bson.codec_options import CodecOptions
 from kmip.core import enums
 from kmip.pie.exceptions import KmipOperationFailure
+from long.ceph.test_gateway import CONTENT, ENCRYPTED, ceph
+from protocols.kmip import ttlv
 from protocols.kmip.kmip_site import enrol_mount, run
+from pymongo.encryption import Algorithm, ClientEncryption
+from pymongo.errors import EncryptionError
+from support.audit_trail import output
 from support.node import REGION, eventually
 from support.pages import blocks
 from support.people import new_user
 from support.policies import allow
-from pymongo.encryption import Algorithm, ClientEncryption
-from pymongo.errors import EncryptionError
-from swift.common.middleware.crypto.kmip_keymaster import KmipKeyMaster
-from long.ceph.test_gateway import CONTENT, ENCRYPTED, ceph
 from support.vault_api import free_port, serving
+from swift.common.middleware.crypto.kmip_keymaster import KmipKeyMaster
 
 RECIPES = blocks("docs/use/kmip-recipes.md", ["ini", "hcl", "python"])
 RANDOM = Algorithm.AEAD_AES_256_CBC_HMAC_SHA_512_Random

@@ -5,9 +5,9 @@ import contextlib
 import json
 import subprocess
 
-from support import ports
 import urllib3
 import yaml
+from support import ports
 from support.certificates import Authority
 from support.node import eventually
 from support.pages import blocks

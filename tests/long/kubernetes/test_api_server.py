@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from long.kubernetes.api_server import ApiServer
-from support.cluster import running
 from protocols.kubernetes.plugin import Plugin
+from support.cluster import running
 
 ENCRYPTED = b"k8s:enc:kms:v2:keystead:"
 NO_DATA_KEY = b"got unexpected nil transformer"

@@ -7,10 +7,10 @@ import pathlib
 import shutil
 import subprocess
 
+from protocols.tang.tang_site import QUICK_PASSPHRASE, Disk, enrol, gateway_of, key_id
 from support.audit_trail import exported
 from support.cluster import running
 from support.node import eventually
-from protocols.tang.tang_site import QUICK_PASSPHRASE, Disk, enrol, gateway_of, key_id
 
 # It has Debian's kernel, an initramfs that opens /dev/vda, and a static BusyBox.
 GUEST = pathlib.Path(os.environ.get("TANG_GUEST", ""))

@@ -5,13 +5,13 @@ import json
 
 import grpc
 import pytest
+from identity.test_token_proof import with_tls
 from support.audit_trail import keystead, output
 from support.expect import ABSENT_ID
 from support.node import ACCOUNT, eventually
 from support.people import new_user
 from support.policies import allow
 from support.protos import PACKAGE, generated, message  # noqa: F401 (a fixture)
-from identity.test_token_proof import with_tls
 
 pytestmark = pytest.mark.dev("the callers have access keys")
 

@@ -6,7 +6,7 @@ import pytest
 from protocols.kmip.kmip_site import enrol, site
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster():
     with site() as cluster:
         yield cluster

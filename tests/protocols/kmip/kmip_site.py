@@ -8,12 +8,12 @@ import pathlib
 import signal
 import subprocess
 
+from kmip.pie.client import ProxyKmipClient
+from protocols.kmip.ttlv import Connection
 from support import ports
 from support.audit_trail import keystead, output
 from support.cluster import running
-from kmip.pie.client import ProxyKmipClient
 from support.node import ACCOUNT, clean_environment, eventually
-from protocols.kmip.ttlv import Connection
 from support.vault_api import is_listening
 
 PYKMIP_SERVER = """[server]

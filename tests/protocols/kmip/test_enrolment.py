@@ -6,14 +6,14 @@ import ssl
 import subprocess
 
 import pytest
-from protocols.kmip import ttlv
-from support.audit_trail import exported
 from kmip.core import enums
+from protocols.kmip import ttlv
 from protocols.kmip.kmip_site import done, enrol, key_id, run, stored_keys
+from protocols.kmip.ttlv import Connection, Refusal, attribute, identifier, item
+from support.audit_trail import exported
 from support.node import OTHER_ACCOUNT, eventually
 from support.people import new_user
 from support.policies import allow
-from protocols.kmip.ttlv import Connection, Refusal, attribute, identifier, item
 
 EXPIRY = "keystead_kmip_certificate_expiry_timestamp_seconds"
 

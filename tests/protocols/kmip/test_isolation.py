@@ -4,9 +4,12 @@ import base64
 import os
 import random
 
+import pytest
 from kmip.core import enums
 from protocols.kmip.kmip_site import enrol, site
 from protocols.kmip.ttlv import Refusal, attribute, identifier, item, name
+
+pytestmark = pytest.mark.core
 
 REQUESTS = int(os.environ.get("KEYSTEAD_KMIP_REQUESTS", "500"))
 COMPROMISE = item("REVOCATION_REASON_CODE", enums.RevocationReasonCode.KEY_COMPROMISE)

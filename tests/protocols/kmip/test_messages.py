@@ -3,8 +3,8 @@
 import os
 
 import pytest
-from protocols.kmip import ttlv
 from kmip.core import enums
+from protocols.kmip import ttlv
 from protocols.kmip.kmip_site import enrol, site
 from protocols.kmip.ttlv import Refusal, aes_key, attribute, identifier, item, message, name, result
 

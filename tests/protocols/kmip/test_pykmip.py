@@ -3,15 +3,15 @@
 import os
 
 import pytest
-from protocols.kmip import ttlv
-from support.audit_trail import development_node
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from kmip.core import enums
 from kmip.pie import objects
 from kmip.pie.exceptions import KmipOperationFailure
+from protocols.kmip import ttlv
 from protocols.kmip.kmip_site import enrol, key_id, site
 from protocols.kmip.ttlv import attribute, identifier, item
+from support.audit_trail import development_node
 
 AES = enums.CryptographicAlgorithm.AES
 USES = [enums.CryptographicUsageMask.ENCRYPT, enums.CryptographicUsageMask.DECRYPT]

@@ -5,11 +5,11 @@ import json
 import threading
 
 import pytest
-from support.archive_sites import await_archived, lose_site, restore, settings
 from protocols.kmip.kmip_site import enrol, key_id, site
+from protocols.kmip.ttlv import Refusal, identifier, name
+from support.archive_sites import await_archived, lose_site, restore, settings
 from support.node import eventually
 from support.sealing import away
-from protocols.kmip.ttlv import Refusal, identifier, name
 
 
 def test_every_identifier_that_a_client_received_outlasts_the_site(tmp_path):

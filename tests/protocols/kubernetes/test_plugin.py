@@ -6,13 +6,13 @@ import stat
 import subprocess
 
 import grpc
-from support import http2
 import pytest
+from protocols.kubernetes.plugin import Plugin, messages
+from support import http2
 from support.certificates import DAY
 from support.cluster import running
 from support.node import clean_environment, eventually
 from support.people import iam_of
-from protocols.kubernetes.plugin import Plugin, messages
 
 SEED = bytes(range(32))
 

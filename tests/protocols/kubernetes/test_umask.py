@@ -6,9 +6,9 @@ import stat
 import subprocess
 
 import pytest
+from protocols.kubernetes.plugin import Plugin
 from support.cluster import running
 from support.node import Node, binary, eventually
-from protocols.kubernetes.plugin import Plugin
 
 PRIVATE = {"directory": {0o700}, "file": {0o600}, "socket": {0o600}}
 

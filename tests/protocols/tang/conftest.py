@@ -3,17 +3,17 @@
 import uuid
 
 import pytest
-from support.cluster import running
 from protocols.tang.tang_site import enrol, gateway_of
+from support.cluster import running
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node():
     with running(size=1) as cluster:
         yield cluster.nodes[0]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def gateway(node, tmp_path_factory):
     """It has the rights of the account's root, so that no policy hides a missing check."""
     with gateway_of([node], tmp_path_factory.mktemp("gateway"), "--calls-per-minute=9999") as one:

@@ -8,10 +8,10 @@ import json
 import pathlib
 import subprocess
 
-from support import ports
 import urllib3
-from support.audit_trail import output
 from cryptography.hazmat.primitives.asymmetric import ec
+from support import ports
+from support.audit_trail import output
 from support.node import binary, clean_environment, eventually
 from support.vault_api import is_listening
 

@@ -7,9 +7,7 @@ import random
 import subprocess
 import uuid
 
-from support import ports
 import pytest
-from support.audit_trail import output
 from protocols.tang.tang_site import (
     TANGD,
     Disk,
@@ -22,6 +20,8 @@ from protocols.tang.tang_site import (
     tangd,
     thumbprint,
 )
+from support import ports
+from support.audit_trail import output
 
 POINTS = 1000
 # The order of P-521 (FIPS 186-5).

@@ -2,9 +2,9 @@
 
 import json
 
+from protocols.tang.tang_site import Disk, decode, enrol, gateway_of, key_id, keys_of, tang
 from support.audit_trail import output
 from support.cluster import running
-from protocols.tang.tang_site import Disk, decode, enrol, gateway_of, key_id, keys_of, tang
 
 
 def test_one_machine_is_locked_out_also_without_the_leader(tmp_path):

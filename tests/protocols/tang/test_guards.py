@@ -5,12 +5,12 @@ import json
 import uuid
 
 import pytest
-from support.audit_trail import exported, failed, output
 from cryptography.hazmat.primitives.asymmetric import ec
+from protocols.tang.tang_site import POINT, decode, enrol, gateway_of, jwk_of, key_id, keys_of, tang
+from support.audit_trail import exported, failed, output
 from support.node import ACCOUNT
 from support.people import new_user
 from support.policies import allow, deny
-from protocols.tang.tang_site import POINT, decode, enrol, gateway_of, jwk_of, key_id, keys_of, tang
 
 PRIME = 2**521 - 1
 X, Y = (int.from_bytes(decode(POINT[name])) for name in "xy")

@@ -6,13 +6,13 @@ import re
 import shutil
 import subprocess
 
+from protocols.tang.tang_site import Disk, gateway_of, new_tang_directory
 from support.audit_trail import output
 from support.cluster import running
 from support.node import ROOT, binary
 from support.pages import blocks
 from support.people import new_user
 from support.policies import allow
-from protocols.tang.tang_site import Disk, gateway_of, new_tang_directory
 
 PAGE = "docs/use/tang.md"
 

@@ -3,10 +3,10 @@
 import uuid
 
 import pytest
+from protocols.transit.sign_in import ISSUER, register
 from support.audit_trail import development_node
 from support.cluster import running
 from support.node import ACCOUNT
-from protocols.transit.sign_in import ISSUER, register
 from support.vault_api import Vault, openbao
 
 

@@ -8,14 +8,14 @@ import json
 import re
 
 import pytest
-from support.cluster import running
 from protocols.transit.documented_inputs import HARMLESS, HEADERS, PARAMETERS, UNSUPPORTED
+from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role, register
+from protocols.transit.valid_requests import SIGNERS, Server
+from support.cluster import running
 from support.node import ACCOUNT
 from support.oidc import AUDIENCE
 from support.people import new_user
 from support.policies import allow
-from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role, register
-from protocols.transit.valid_requests import SIGNERS, Server
 from support.vault_api import Vault, lasting_token, openbao
 
 VARIANTS = {

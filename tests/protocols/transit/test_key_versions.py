@@ -6,8 +6,8 @@ import json
 import uuid
 
 import pytest
-from support.audit_trail import keystead, output
 from botocore.exceptions import ClientError
+from support.audit_trail import keystead, output
 from support.people import new_user
 from support.policies import allow
 from support.vault_api import Vault, b64, lasting_token, migrate

@@ -8,13 +8,13 @@ import re
 import time
 
 import pytest
+from cluster.test_canaries import files, forms
 from support.audit_trail import in_file
 from support.cluster import running
 from support.node import ACCOUNT, OTHER_ACCOUNT
 from support.people import new_user
 from support.policies import allow, deny, policy
 from support.reviewing import reviewed
-from cluster.test_canaries import files, forms
 from support.vault_api import Vault, b64, lasting_token, migrate
 
 TYPES = ["aes128-gcm96", "aes256-gcm96", "chacha20-poly1305", "xchacha20-poly1305"]

@@ -13,6 +13,8 @@ from support.people import new_user
 from support.policies import allow
 from support.vault_api import Vault, b64, lasting_token
 
+pytestmark = pytest.mark.core
+
 RACES = int(os.environ.get("KEYSTEAD_TRANSIT_RACES", "60"))
 
 

@@ -1,14 +1,14 @@
 """The recipes of the manual for OpenBao's agent and Spring Vault, with the real programs."""
 
-import os
 import pathlib
 import subprocess
 
+from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role
 from support.node import ACCOUNT, clean_environment, eventually
 from support.pages import blocks
 from support.people import new_user
 from support.policies import allow
-from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role
+from support.tools import tool
 from support.vault_api import Vault, free_port, serving
 
 PAGE = "docs/use/transit-recipes.md"
@@ -56,7 +56,7 @@ def test_spring_vault(cluster, tmp_path):
     (tmp_path / "vault.properties").write_text(recipe("Spring Vault", "properties", replacements))
     story = pathlib.Path(__file__).with_name("spring") / "Story.java"
     done = subprocess.run(
-        ["java", "-cp", f"{os.environ['SPRING_VAULT']}/*", story],
+        ["java", "-cp", f"{tool('spring_vault')}/*", story],
         cwd=tmp_path,
         env=clean_environment(KEYSTEAD_KEY_ID=key, KEYSTEAD_SECRET=secret),
         capture_output=True,

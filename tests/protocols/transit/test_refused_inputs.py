@@ -5,11 +5,11 @@ import json
 import re
 
 import pytest
-from support.audit_trail import lookup, records_in
 from protocols.transit.documented_inputs import ANN, BOB_AND_ANN, FIRST
+from protocols.transit.test_transit_guards import as_user, metadata, records
+from support.audit_trail import lookup, records_in
 from support.node import OTHER_ACCOUNT
 from support.policies import allow, deny, policy, statement
-from protocols.transit.test_transit_guards import as_user, metadata, records
 from support.vault_api import migrate, openbao
 
 

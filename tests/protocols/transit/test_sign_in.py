@@ -5,11 +5,11 @@ import pathlib
 
 import hvac
 import pytest
+from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
 from support.audit_trail import in_file
 from support.node import ACCOUNT, OTHER_ACCOUNT
 from support.people import iam_of, new_user
 from support.policies import allow
-from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
 from support.vault_api import Vault
 
 RANDOM = "random/8"

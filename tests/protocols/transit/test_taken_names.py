@@ -7,10 +7,10 @@ import subprocess
 import uuid
 
 import pytest
-from support.people import new_user
-from support.policies import allow, policy, statement
 from protocols.transit.test_migration import decrypts, encrypt, plan_of, shell_of
 from protocols.transit.test_vault_versions import add_versions
+from support.people import new_user
+from support.policies import allow, policy, statement
 from support.vault_api import Vault, lasting_token, migrate, migrate_command
 
 

@@ -5,12 +5,12 @@ import subprocess
 import time
 
 import pytest
+from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
 from support.audit_trail import in_file, keystead
 from support.cluster import running
 from support.node import ACCOUNT, binary, eventually
 from support.people import iam_of, new_user
 from support.policies import allow, deny, policy
-from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
 from support.vault_api import Vault, lasting_token
 
 RANDOM, SELF = "random/8", "/auth/token/lookup-self"

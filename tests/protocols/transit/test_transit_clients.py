@@ -10,6 +10,7 @@ import pytest
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding
 from support.node import clean_environment, eventually
+from support.tools import tool
 from support.vault_api import Vault, b64, free_port, serving
 
 
@@ -18,8 +19,8 @@ def run(root, tmp_path):
     shell = clean_environment(VAULT_ADDR=root.address, VAULT_TOKEN=root.token, HOME=str(tmp_path))
 
     def run(command):
-        if not shutil.which(program := command.split()[0]):
-            pytest.skip(f"{program} needs micromamba")
+        if not shutil.which(command.split()[0], path=shell["PATH"]):
+            shell["PATH"] += f":{tool('small_clients')}"
         done = subprocess.run(
             command.split(), env=shell, cwd=tmp_path, capture_output=True, text=True, timeout=120
         )

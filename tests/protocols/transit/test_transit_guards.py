@@ -13,8 +13,8 @@ from support.memory_limit import peak
 from support.node import OTHER_ACCOUNT, binary
 from support.people import new_user
 from support.policies import allow
-from urllib3.exceptions import ProtocolError
 from support.vault_api import Vault, b64, lasting_token
+from urllib3.exceptions import ProtocolError
 
 LONGEST, DATA = 640 << 10, b64(b"the secret data")
 

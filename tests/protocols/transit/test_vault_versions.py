@@ -6,15 +6,15 @@ import os
 import struct
 
 import pytest
-from support.audit_trail import in_file
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from protocols.transit.test_migration import DATA, decrypts, encrypt
+from support.audit_trail import in_file
 from support.importing import wrap
 from support.node import ACCOUNT, Server, serving
 from support.people import new_user
 from support.policies import allow, deny, policy, statement
 from support.releases import RELEASES
 from support.reviewing import reviewed
-from protocols.transit.test_migration import DATA, decrypts, encrypt
 from support.vault_api import Vault, b64, lasting_token, migrate
 
 ADD = "kms:AddVaultVersions"

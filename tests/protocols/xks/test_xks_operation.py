@@ -8,11 +8,11 @@ import subprocess
 import pytest
 import trustme
 import urllib3
+from protocols.xks.test_xks import CAUSE, FIRST, PATH, SECOND, Xks
 from support.node import binary, eventually, serving
 from support.people import new_user
 from support.policies import allow
 from support.ports import take
-from protocols.xks.test_xks import CAUSE, FIRST, PATH, SECOND, Xks
 from support.walk_world import MAC, Account
 
 REFUSED, AWS_NAME = "AuthenticationFailedException", "cks.kms.eu-west-1.amazonaws.com"

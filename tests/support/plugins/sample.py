@@ -1,77 +1,86 @@
-"""Shares of the tests: `--share K/N` takes the K-th of N shares of the tests marked `matrix` or
-`slow`, and all others. The N shares together have every test.
+"""Takes a sample of the tables (`matrix`) and of the slow tests. KEYSTEAD_SEED chooses it.
 
-Of each file's tables (`matrix`) a share has every function, and every value of a parameter that N
-cells or more have. Of the slow tests it has every N-th."""
+Twenty seeds in a row cover every test. Each sample of a file's tables has every function, and every
+common value of a parameter. `--full` takes everything, and so does a run that names a test."""
 
-import argparse
 import collections
+import os
 import random
-import re
 
 import pytest
 
-
-def share(text):
-    found = re.fullmatch(r"(\d+)/(\d+)", text)
-    if not found or not 1 <= int(found[1]) <= int(found[2]):
-        raise argparse.ArgumentTypeError(f"{text!r} is not K/N with K from 1 to N")
-    return int(found[1]), int(found[2])
+ONE_SLOW_TEST_IN = 20
+ONE_CELL_IN = 20
+# For each file, the values that its sample already has.
+COVERED = collections.defaultdict(set)
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "matrix: a cell of a table, of which a run takes a share")
-    config.addinivalue_line("markers", "slow: one of the slow tests, of which a run takes a share")
+def seed():
+    return int(os.environ.get("KEYSTEAD_SEED", "1"))
 
 
 def pytest_addoption(parser):
-    parser.addoption(
-        "--share",
-        type=share,
-        default="1/1",
-        metavar="K/N",
-        help="of the tests marked `matrix` or `slow`, take the K-th of N shares",
-    )
+    parser.addoption("--full", action="store_true", help="run all tables and slow tests")
+    parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
 
 
-# After `-m` and `-k`, so that the shares of what they choose are even.
-@pytest.hookimpl(trylast=True)
+def is_sampled(config):
+    names_a_test = config.option.keyword or any("::" in argument for argument in config.args)
+    return not (config.option.full or names_a_test)
+
+
+@pytest.hookimpl(wrapper=True, trylast=True)
+def pytest_generate_tests(metafunc):
+    """Drops cells before pytest makes a test of each, which is what takes the time."""
+    yield
+    if not is_sampled(metafunc.config):
+        return
+    own_marks = list(metafunc.definition.iter_markers())
+
+    def is_cell(call):
+        names = {mark.name for mark in (*own_marks, *call.marks)}
+        return "matrix" in names and "slow" not in names
+
+    # pytest has no public name for this list.
+    calls = metafunc._calls
+    cells = list(filter(is_cell, calls))
+    kept = set(map(id, sample_of(cells, COVERED[metafunc.module], metafunc.definition.nodeid)))
+    calls[:] = [call for call in calls if id(call) in kept or not is_cell(call)]
+
+
+def sample_of(cells, covered, function):
+    # The order is the same in each run, and no parameter has a rhythm in it.
+    cells = random.Random(function).sample(cells, len(cells))
+    # Equal values need not be one object, so their texts are compared.
+    values = [set(map(repr, cell.params.values())) for cell in cells]
+    counts = collections.Counter(value for of_cell in values for value in of_cell)
+    shares = min(ONE_CELL_IN, len(cells))
+    for place in sorted(range(len(cells)), key=lambda place: (place - seed()) % shares):
+        # Rare values wait for their turn. Otherwise a table of unlike rows would be taken whole.
+        common = {value for value in values[place] if counts[value] >= ONE_CELL_IN}
+        if (place - seed()) % shares == 0 or common - covered:
+            covered |= values[place]
+            yield cells[place]
+
+
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    number, of = config.getoption("share")
-    tables = {}
-    for item in items:
-        if item.get_closest_marker("matrix") and not item.get_closest_marker("slow"):
-            tables.setdefault(item.module, []).append(item)
-    left_out = {cell for cells in tables.values() for cell in rest(cells, number, of)}
-    slow = [item for item in items if item.get_closest_marker("slow")]
-    left_out |= {item for place, item in enumerate(slow, 1) if (place - number) % of}
-    config.hook.pytest_deselected(items=[item for item in items if item in left_out])
-    items[:] = [item for item in items if item not in left_out]
+    if not config.option.long:
+        deselect(config, items, [item for item in items if item.get_closest_marker("long")])
+    if is_sampled(config):
+        slow = [item for item in items if item.get_closest_marker("slow")]
+        del slow[seed() % ONE_SLOW_TEST_IN :: ONE_SLOW_TEST_IN]
+        deselect(config, items, slow)
 
 
-def rest(cells, number, of):
-    """The cells of a file's tables that are not in a share."""
-    # The same order every time, in which no parameter has a rhythm.
-    cells, seen = random.Random(of).sample(cells, len(cells)), set()
-    # Rarer values have their turn like the cells: else a table of unlike rows would be taken whole.
-    common = collections.Counter(value for cell in cells for value in values(cell))
-    for place in sorted(range(len(cells)), key=lambda place: (place - number) % of):
-        cell = cells[place]
-        # Two classes of a file can have functions of the same name.
-        function = (cell.cls, cell.originalname)
-        signs = {value for value in values(cell) if common[value] >= of} | {function}
-        if signs - seen or (place - number) % of == 0:
-            seen |= signs
-        else:
-            yield cell
-
-
-def values(cell):
-    """The values of a cell's parameters, as text: equal ones need not be one object."""
-    return set(map(repr, cell.callspec.params.values())) if hasattr(cell, "callspec") else set()
+def deselect(config, items, unwanted):
+    config.hook.pytest_deselected(items=unwanted)
+    unwanted = set(unwanted)
+    items[:] = [item for item in items if item not in unwanted]
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    number, of = config.getoption("share")
-    if of > 1:
-        terminalreporter.write_line(f"of the tables and the slow tests: --share {number}/{of}")
+    if is_sampled(config):
+        terminalreporter.write_line(
+            f"KEYSTEAD_SEED={seed()} chose a sample of the tables and slow tests; --full runs all."
+        )

@@ -1,0 +1,1 @@
+"""The operations of KMS, over AWS JSON and gRPC."""

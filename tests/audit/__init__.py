@@ -1,0 +1,1 @@
+"""The audit trail: its records, files, searches, proofs and delivery."""

@@ -1,0 +1,1 @@
+"""AWS's SDKs, the `aws` command, Terraform and Ansible."""

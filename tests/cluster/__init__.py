@@ -1,0 +1,1 @@
+"""What three nodes refuse and survive."""

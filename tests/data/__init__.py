@@ -1,0 +1,1 @@
+"""What the releases have stored, and the program that freezes it."""

@@ -1,0 +1,1 @@
+"""The packages, the image and the systemd unit, in clean containers."""

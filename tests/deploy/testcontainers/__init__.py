@@ -1,0 +1,1 @@
+"""The Testcontainers modules and their examples."""

@@ -1,0 +1,1 @@
+"""Who a caller is: signatures, IAM, STS and OIDC."""

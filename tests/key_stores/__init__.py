@@ -1,0 +1,1 @@
+"""Custom key stores, in an HSM or behind an XKS proxy."""

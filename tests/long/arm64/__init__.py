@@ -1,0 +1,1 @@
+"""The program for arm64, under QEMU."""

@@ -1,0 +1,1 @@
+"""The KMS plugin with a real API server."""

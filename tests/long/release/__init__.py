@@ -1,0 +1,1 @@
+"""Building, signing and pushing a release."""

@@ -1,0 +1,1 @@
+"""A Debian that boots from a disk which Tang unlocks."""

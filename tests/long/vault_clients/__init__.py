@@ -1,0 +1,1 @@
+"""Terraform, jsign and libraries as clients of the transit API."""

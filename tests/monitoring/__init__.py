@@ -1,0 +1,1 @@
+"""Metrics, alerts, OTLP and `keystead diagnose`."""

@@ -1,0 +1,1 @@
+"""The protocols beside AWS's."""

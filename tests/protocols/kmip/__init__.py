@@ -1,0 +1,1 @@
+"""KMIP and the KV mount."""

@@ -1,0 +1,1 @@
+"""Backups, the archive, damaged disks, and `keystead recover`."""

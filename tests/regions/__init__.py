@@ -1,0 +1,1 @@
+"""Regions that share multi-Region keys."""

@@ -1,0 +1,1 @@
+"""The scripts, the plugins of these tests, and the lists in the manual."""

@@ -1,0 +1,1 @@
+"""Seals, the root key and dual control."""

@@ -1,0 +1,1 @@
+"""One node: its settings, TLS, limits and development mode."""

@@ -1,0 +1,1 @@
+"""The pytest plugins that choose, order and isolate the tests."""

@@ -1,0 +1,1 @@
+"""The data and programs of the releases, beside this program."""
