@@ -10,7 +10,7 @@ import botocore.credentials
 import pytest
 from support.expect import denied, denied_elsewhere, refused
 from support.iam_world import fresh
-from support.node import ACCOUNT, OTHER_ACCOUNT, REGION, serving
+from support.node import ACCOUNT, OTHER_ACCOUNT, REGION, serving, whole_lines
 from support.people import delete_user, iam_of, new_user, put_policy
 from support.policies import ROOT, allow, deny, policy, statement, text_of
 from support.services import S3, Refused, Service, printed, put_object, register
@@ -55,7 +55,7 @@ def to_service(name, *actions, **more):
 
 def audit_line(server, request_id):
     """The line of the audit trail about one request; there must be exactly one."""
-    events = map(json.loads, (server.folder / "audit.json").read_text().splitlines())
+    events = map(json.loads, whole_lines(server.folder / "audit.json").splitlines())
     [event] = [event for event in events if event.get("requestID") == request_id]
     return event
 

@@ -14,7 +14,7 @@ from support.audit_trail import exported_with_gaps
 from support.cluster import running
 from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
 from support.expect import refused
-from support.node import Server, eventually
+from support.node import Server, eventually, whole_lines
 from support.releases import CLUSTER_VERSION, SECOND
 from support.sealing import seal_file, unformed
 
@@ -38,7 +38,7 @@ def export(node, *filters):
 
 
 def in_plain_file(node, request):
-    records = records_in((node.folder / "audit.json").read_text())
+    records = records_in(whole_lines(node.folder / "audit.json"))
     return [record for record in records if record.get("requestID") == request]
 
 

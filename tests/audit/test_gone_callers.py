@@ -6,7 +6,7 @@ import time
 
 import grpc
 from support.cluster import running
-from support.node import eventually
+from support.node import eventually, whole_lines
 from support.protos import PACKAGE, generated, message  # noqa: F401
 
 CALLS = 1000
@@ -16,7 +16,7 @@ WAITS = [step / 10_000 for step in range(1, 21)]
 
 def recorded(node):
     """How many keys were created, by the audit trail."""
-    lines = (node.folder / "audit.json").read_text().splitlines()
+    lines = whole_lines(node.folder / "audit.json").splitlines()
     records = [json.loads(line) for line in lines if '"CreateKey"' in line]
     return sum("errorCode" not in record for record in records)
 

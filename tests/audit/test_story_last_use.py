@@ -8,7 +8,7 @@ import time
 
 import pytest
 from support.expect import refused
-from support.node import binary, eventually, serving
+from support.node import binary, eventually, serving, whole_lines
 
 DAY = datetime.timedelta(days=1)
 # So often a node tells the state of uses in these tests, and so long it takes at most until then.
@@ -48,7 +48,7 @@ def last(kms, key):
 
 def events(server, **members):
     """The records of the audit trail with these members."""
-    lines = (server.folder / "audit.json").read_text().splitlines()
+    lines = whole_lines(server.folder / "audit.json").splitlines()
     records = map(json.loads, lines)
     return [r for r in records if all(r.get(name) == value for name, value in members.items())]
 

@@ -76,7 +76,7 @@ def test_cluster_init_on_each_machine(site):
     second.start()
     for node, other in (second, first), (first, second):
         await_gauge(node, "seeds_of_other_clusters", 1)
-        found = node.logged("the nodes form separate clusters")["found"]
+        found = node.await_logged("the nodes form separate clusters")["found"]
         assert other.peers in found and other.status()["ClusterId"] in found
     assert first.situations() == ["SeparateClusters"]
     assert found in first.run("cluster", "status").stderr
@@ -103,7 +103,7 @@ def test_one_advertised_address(site, is_seed):
     second.configure().launch()
     for node in site.nodes:
         await_gauge(node, "shared_member_addresses", 1)
-        assert first.peers in node.logged("members share an address")["found"]
+        assert first.peers in node.await_logged("members share an address")["found"]
     assert first.situations() == ["SharedAddress"]
 
     second.stop()

@@ -10,7 +10,7 @@ import time
 import grpc
 import pytest
 from support.certificates import USES, Authority, Issued
-from support.node import ACCOUNT, EXPORT, binary, clean_environment
+from support.node import ACCOUNT, EXPORT, binary, clean_environment, whole_lines
 from cluster.peers import HOUR, TIMEOUT_SECONDS, context, is_served, said
 
 SERVICE = "keystead.admin.v1.Admin"
@@ -43,7 +43,7 @@ def member(node):
 
 def trail(node, since=0):
     """What operators on other machines did, by a node's audit trail."""
-    lines = (node.folder / "audit.json").read_text().splitlines()[since:]
+    lines = whole_lines(node.folder / "audit.json").splitlines()[since:]
     records = [json.loads(line) for line in lines]
     return [
         record

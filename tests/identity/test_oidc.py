@@ -29,6 +29,7 @@ from support.node import (
 )
 from support.oidc import AUDIENCE, SUBJECT, Issuer, Key, Site, b64, keyed, part, publish, signed
 from support.tools import tool
+from support.node import whole_lines
 
 HERE = pathlib.Path(__file__).parent
 ASSUME = "sts:AssumeRoleWithWebIdentity"
@@ -620,7 +621,7 @@ def test_a_client_that_is_taken_away_gets_no_new_sessions(world, role):
 
 
 def audited(world, request_id):
-    lines = (world.server.folder / "audit.json").read_text().splitlines()
+    lines = whole_lines(world.server.folder / "audit.json").splitlines()
     [event] = [event for event in map(json.loads, lines) if event.get("requestID") == request_id]
     return event
 

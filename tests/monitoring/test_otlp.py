@@ -142,7 +142,7 @@ def test_a_collector_that_refuses_or_hangs_stops_nothing(collector, tmp_path):
     with serving(tmp_path, {"otlp": collector.settings | {"trace_one_in": 1}}) as node:
         eventually(lambda: len(collector.posts) >= 3, PATIENCE_SECONDS, node.output)
         assert node.output().count("cannot send to the OTLP collector") == 1
-        assert "401" in node.logged("cannot send to the OTLP")["error"]
+        assert "401" in node.await_logged("cannot send to the OTLP")["error"]
         collector.status = 200
         eventually(lambda: node.logged("the OTLP collector accepts"), PATIENCE_SECONDS, node.output)
         collector.awake.clear()
@@ -279,7 +279,7 @@ def test_the_replies_of_a_collector(collector, tmp_path):
         assert len({*refused, *objected, *bodies}) == 3, "400 and a partial success are final"
         export((401, {}, Status(message="wrong token Bearer a:b").SerializeToString()))
         export(accepted)
-    assert "a span is too old" in node.logged("cannot send to the OTLP")["error"]
+    assert "a span is too old" in node.await_logged("cannot send to the OTLP")["error"]
     objection = node.logged("the OTLP collector objects")
     assert (objection["rejected"], objection["reason"]) == (1, "over the quota")
     assert "401" in node.output() and "Bearer" not in node.output()

@@ -159,7 +159,7 @@ def passphrase(node):
 def test_it_opens_the_node_alone(node, keeper):
     with away(seal_file(node)):
         node.restart()
-        assert f"{keeper.kind}-" in node.logged("the node is unsealed")["seal"]
+        assert f"{keeper.kind}-" in node.await_logged("the node is unsealed")["seal"]
 
 
 @pytest.mark.parametrize("keeper", [Token], ids=[Token.kind], indirect=True)
@@ -239,7 +239,7 @@ def test_it_is_added_replaced_and_removed(node, keeper, passphrase):
     assert not {first, former} & seals(node)
     with away(seal_file(node)):
         node.restart()
-        assert node.logged("the node is unsealed")["seal"] == latter
+        assert node.await_logged("the node is unsealed")["seal"] == latter
         node.done("seal", "remove", latter)
         start_sealed(node)
         unseal(node, passphrase)

@@ -78,7 +78,7 @@ class TestSealFile:
         eventually(lambda: usable() == 1, PATIENCE_SECONDS, usable)
         with away(seal_file(alone)):
             eventually(lambda: usable() == 0, PATIENCE_SECONDS, usable)
-            assert alone.logged("no automatic seal can be used any more")
+            assert alone.await_logged("no automatic seal can be used any more")
         eventually(lambda: usable() == 1, PATIENCE_SECONDS, usable)
 
     def test_is_named_when_nothing_else_opens_the_node(self, alone):

@@ -125,7 +125,7 @@ def test_the_flag_status_and_the_metric_name_the_module(tmp_path):
         assert "\nkeystead_fips_refuses_unapproved 1\n" in metrics
         if module:
             assert (f"{name} {version}", value) == (module, "1") and f"| {module}," in PAGE
-            assert server.logged("the FIPS module passed")["module"] == module
+            assert server.await_logged("the FIPS module passed")["module"] == module
         else:
             assert (name, value) == ("AWS-LC", "0")
             assert "only a rehearsal" in server.run("config", "check").stderr

@@ -10,7 +10,7 @@ import struct
 
 import pytest
 import trustme
-from support.node import ACCOUNT, serving, signed
+from support.node import ACCOUNT, serving, signed, whole_lines
 from support.policies import policy, statement, text_of
 
 pytestmark = pytest.mark.dev("each listener does this for itself, by its own configuration")
@@ -71,7 +71,7 @@ class Server:
 
     def recorded(self, request_id):
         """The source of a request, by the audit trail."""
-        lines = (self.server.folder / "audit.json").read_text().splitlines()
+        lines = whole_lines(self.server.folder / "audit.json").splitlines()
         [record] = [line for line in map(json.loads, lines) if line["requestID"] == request_id]
         return record["sourceIPAddress"]
 

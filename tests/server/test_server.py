@@ -8,7 +8,7 @@ import subprocess
 import grpc
 import pytest
 from support.expect import UUID, refused
-from support.node import ACCOUNT, REGION, Server, binary, clean_environment, serving
+from support.node import ACCOUNT, REGION, Server, binary, clean_environment, serving, whole_lines
 
 REMOTE = {"listen": {"clients": "0.0.0.0:0"}}
 ALLOWED = {"listen": REMOTE["listen"] | {"allow_plain_http": True}}
@@ -142,7 +142,7 @@ class TestService:
 
     def test_requests_are_in_the_audit_trail(self, server):
         reply = server.client().create_key()
-        lines = (server.folder / "audit.json").read_text().splitlines()
+        lines = whole_lines(server.folder / "audit.json").splitlines()
         [line] = [line for line in lines if reply["ResponseMetadata"]["RequestId"] in line]
         assert json.loads(line)["eventName"] == "CreateKey"
 

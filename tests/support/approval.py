@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from support.importing import wrap
 from support.nitro import recipient
-from support.node import ROOT
+from support.node import ROOT, whole_lines
 
 PAGE = (ROOT / "docs/operate/fips.md").read_text()
 WRAPPINGS = [f"{name}_SHA_{n}" for name in ("RSAES_OAEP", "RSA_AES_KEY_WRAP") for n in (1, 256)]
@@ -162,7 +162,7 @@ class Requests(list):
 
 def records(server):
     """The audit records of a server, by request id."""
-    lines = (server.folder / "audit.json").read_text().splitlines()
+    lines = whole_lines(server.folder / "audit.json").splitlines()
     return {record.get("requestID"): record for record in map(json.loads, lines)}
 
 

@@ -17,6 +17,7 @@ from support.node import (
     Server,
     binary,
     clean_environment,
+    whole_lines,
 )
 from support.services import printed
 
@@ -39,7 +40,7 @@ def parse_lines(text):
 
 def in_file(server):
     """The records in the plain file."""
-    return parse_lines((server.folder / "audit.json").read_text())
+    return parse_lines(whole_lines(server.folder / "audit.json"))
 
 
 def records_of(server, reply):

@@ -16,6 +16,7 @@ from support import ports
 import urllib3
 from support.certificates import Authority
 from support.node import ACCOUNT, ENDPOINTS, EXPORT, OTHER_ACCOUNT, REGION, Server, eventually
+from support.node import whole_lines
 
 NODES = 3
 ACCOUNTS = (ACCOUNT, OTHER_ACCOUNT)
@@ -135,7 +136,7 @@ class Member(Server):
     def output(self):
         """The log and the audit trail of the process: all that it wrote."""
         trail = self.folder / "audit.json"
-        return super().output() + (trail.read_text() if trail.exists() else "")
+        return super().output() + (whole_lines(trail) if trail.exists() else "")
 
     def last_words(self):
         """How its process ended, if it did, and the end of its log, for the text of a failure."""

@@ -10,7 +10,7 @@ import subprocess
 import time
 
 import pytest
-from support.node import EXPORT, binary, clean_environment, serving
+from support.node import EXPORT, binary, clean_environment, serving, whole_lines
 from support.policies import allow, policy, text_of
 
 USE = policy(allow(["kms:Encrypt", "kms:Decrypt"]))
@@ -128,7 +128,7 @@ class Operator:
 
     def steps(self):
         """What operators changed, by the audit trail: operations and their parameters."""
-        lines = (self.server.folder / "audit.json").read_text().splitlines()
+        lines = whole_lines(self.server.folder / "audit.json").splitlines()
         records = [json.loads(line) for line in lines]
         return [
             (record["eventName"], record["requestParameters"], record["userIdentity"])

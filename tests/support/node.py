@@ -88,6 +88,12 @@ def kill_launched():
         process.wait()
 
 
+def whole_lines(file):
+    """The text of a file, without a last line that a node is still writing."""
+    data = file.read_bytes()
+    return data[: data.rfind(b"\n") + 1].decode()
+
+
 def new_client(service, **about):
     """A boto3 client, as one of a session of its own would be."""
     with MAKING:
@@ -187,8 +193,8 @@ class Process:
 
     def output(self):
         """What the node wrote to standard error."""
-        self.log.flush()
-        return pathlib.Path(self.log.name).read_text()
+        log = pathlib.Path(self.log.name)
+        return whole_lines(log) if self.process.poll() is None else log.read_text()
 
     @property
     def endpoint(self):
@@ -271,7 +277,7 @@ class Node(Process):
         return super().start()
 
     def _serves(self):
-        for line in pathlib.Path(self.printed.name).read_text().splitlines():
+        for line in whole_lines(pathlib.Path(self.printed.name)).splitlines():
             if match := EXPORT.match(line.strip()):
                 self.exports[match[1]] = match[2]
             if "--endpoint-url" in line:
@@ -380,11 +386,16 @@ class Server(Process):
 
     def logged(self, message):
         """The fields of the first line of the log whose message starts so; None for none."""
-        # The node may still be writing the last line.
-        whole_lines = self.output().split("\n")[:-1]
-        lines = (line for line in whole_lines if line.startswith("{"))
-        fields = (json.loads(line)["fields"] for line in lines)
+        lines = whole_lines(pathlib.Path(self.log.name)).split("\n")
+        entries = (json.loads(line) for line in lines if line.startswith("{"))
+        # Audit records may go to the same stream, and have no `fields`.
+        fields = (entry["fields"] for entry in entries if "fields" in entry)
         return next((found for found in fields if found["message"].startswith(message)), None)
+
+    def await_logged(self, message):
+        """Like `logged`, but waits: a line may reach the log after its event has become visible."""
+        eventually(lambda: self.logged(message), START_SECONDS, self.output)
+        return self.logged(message)
 
     def credentials(self, account=ACCOUNT):
         assert account == ACCOUNT, "a new cluster has one account"

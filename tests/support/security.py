@@ -4,6 +4,7 @@ import json
 import re
 
 import urllib3
+from support.node import whole_lines
 
 # Variables, because released programs ignore them but refuse an unknown setting in a file.
 STRICT = {
@@ -21,7 +22,7 @@ def unsafe_uses(server, kind):
 
 def last_record(server):
     """Of a login, this is the record of its call of STS, and not that of the token it stores."""
-    records = map(json.loads, reversed((server.folder / "audit.json").read_text().splitlines()))
+    records = map(json.loads, reversed(whole_lines(server.folder / "audit.json").splitlines()))
     return next(record for record in records if record["eventName"] != "CreateToken")
 
 

@@ -7,7 +7,7 @@ import boto3
 import botocore.config
 import pytest
 from botocore.exceptions import ClientError
-from support.node import REGION, serving
+from support.node import REGION, serving, whole_lines
 from support.people import iam_of, new_user, put_policy
 from support.policies import allow
 from support.services import S3, object_store, register
@@ -80,7 +80,7 @@ def content(s3, name):
 
 
 def events(server, name):
-    lines = (server.folder / "audit.json").read_text().splitlines()
+    lines = whole_lines(server.folder / "audit.json").splitlines()
     return [event for event in map(json.loads, lines) if event["eventName"] == name]
 
 

@@ -8,7 +8,7 @@ import venv
 
 import pytest
 from support.certificates import Authority
-from support.node import ROOT, Server, binary
+from support.node import ROOT, Server, binary, whole_lines
 from support.oidc import AUDIENCE, Issuer
 from support.pages import blocks
 from support.policies import allow, policy, statement, text_of
@@ -129,7 +129,7 @@ def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
     pod = f"AWS_ROLE_ARN={role['Arn']} AWS_WEB_IDENTITY_TOKEN_FILE=token"
     program = binary().parent / "examples/grpc"
     assert shell(f"{pod} KEYSTEAD_NODES=https://localhost:{server.port} {program}") == "hello\n"
-    last = json.loads((server.folder / "audit.json").read_text().splitlines()[-1])
+    last = json.loads(whole_lines(server.folder / "audit.json").splitlines()[-1])
     assert last["userIdentity"]["arn"].endswith("/keystead-client")
 
 

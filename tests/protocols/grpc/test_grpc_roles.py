@@ -8,7 +8,7 @@ import ssl
 import grpc
 import pytest
 from support.certificates import Authority
-from support.node import ACCOUNT, OTHER_ACCOUNT, Server
+from support.node import ACCOUNT, OTHER_ACCOUNT, Server, whole_lines
 from support.policies import allow, policy, text_of
 from support.protos import PACKAGE, generated, message
 
@@ -119,7 +119,7 @@ def caller(secure, authorities, generated):
 
 
 def last_record(server):
-    return json.loads((server.folder / "audit.json").read_text().splitlines()[-1])
+    return json.loads(whole_lines(server.folder / "audit.json").splitlines()[-1])
 
 
 class TestRoles:

@@ -8,7 +8,7 @@ import grpc
 import pytest
 from support.certificates import Authority
 from support.iam_world import allow, fresh, policy
-from support.node import ACCOUNT, Server, serving
+from support.node import ACCOUNT, Server, serving, whole_lines
 from support.oidc import AUDIENCE, SUBJECT, Issuer
 from support.people import new_user
 from support.protos import PACKAGE, generated, message
@@ -97,7 +97,7 @@ def sts(secure, authority, generated):
 
 
 def identity(server):
-    last = json.loads((server.folder / "audit.json").read_text().splitlines()[-1])
+    last = json.loads(whole_lines(server.folder / "audit.json").splitlines()[-1])
     return last["userIdentity"]
 
 
