@@ -35,6 +35,7 @@ TRY_AGAIN = re.compile(
     "(no leader with a quorum|membership change is in progress); try again|no quorum has confirmed"
 )
 GONE = (urllib3.exceptions.HTTPError, OSError)
+LEADERSHIP = re.compile(r"^keystead_raft_(is_leader|has_leader|term)\b\S* (\S+)$", re.MULTILINE)
 
 
 class Member(Server):
@@ -178,6 +179,20 @@ class Member(Server):
         """What it says of itself."""
         [region] = json.loads(self.done("status", "--output", "json"))["Regions"]
         return region
+
+    def leadership(self):
+        """Raft's gauges `is_leader`, `has_leader` and `term`; none while it does not answer."""
+        if self.program is None:
+            try:
+                found = LEADERSHIP.findall(self._page("metrics").data.decode())
+            except GONE:
+                return {}
+            if found:
+                return {name: float(value) for name, value in found}
+        # A released program may lack these gauges.
+        status = self.status()
+        is_leader, has_leader = status["Role"] == "leader", status["Leader"] is not None
+        return {"is_leader": is_leader, "has_leader": has_leader, "term": status["Term"]}
 
     def situations(self):
         report = json.loads(self.done("diagnose", "--log", "/dev/null"))
@@ -352,11 +367,11 @@ class Cluster:
     @property
     def leader(self):
         """The node that leads, by the word of all that run; None while they disagree."""
-        said = [(node, node.status()) for node in self.running]
-        leading = [node for node, status in said if status["Role"] == "leader"]
-        named = {status["Leader"] for _, status in said}
-        own = {status["NodeId"] for _, status in said if status["Role"] == "leader"}
-        return leading[0] if len(leading) == 1 and named == own else None
+        said = {node.name: node.leadership() for node in self.running}
+        leading = [node for node in self.nodes if said.get(node.name, {}).get("is_leader")]
+        # A node that knows a leader in the leader's term knows this one.
+        terms = {gauges["term"] if gauges.get("has_leader") else None for gauges in said.values()}
+        return leading[0] if len(leading) == 1 and len(terms) == 1 else None
 
     @property
     def followers(self):
