@@ -13,6 +13,8 @@ TLS = ("/etc/keystead/ca.pem", "/etc/keystead/tls.crt", "/etc/keystead/tls.key")
 SERVERS = "DNS:kms-0.example,DNS:kms-1.example,DNS:kms-2.example"
 # All tests, also those that this run leaves out.
 COLLECTED = []
+# All machines so far, also those that have stopped.
+MACHINES = []
 
 
 def pytest_itemcollected(item):
@@ -55,12 +57,11 @@ def bridge():
 
 @pytest.fixture(scope="session")
 def machines():
-    """Makes machines by name; they are gone after the tests."""
-    made = []
+    """Makes machines by name; they stop with the test or the file that has made them."""
 
     def make(*names):
-        new = [Machine(name, 10 + len(made) + place) for place, name in enumerate(names)]
-        made.extend(new)
+        new = [Machine(name, 10 + len(MACHINES) + place) for place, name in enumerate(names)]
+        MACHINES.extend(new)
         hosts = "127.0.0.1 localhost\n" + "".join(
             f"{machine.address} {machine.name} {machine.name}.{DOMAIN}\n" for machine in new
         )
@@ -72,8 +73,26 @@ def machines():
         return new
 
     yield make
-    for machine in made:
+    for machine in MACHINES:
         machine.stop()
+
+
+def stopping_new_machines():
+    before = len(MACHINES)
+    yield
+    for machine in MACHINES[before:]:
+        if not machine.is_shared:
+            machine.stop()
+
+
+@pytest.fixture(autouse=True)
+def machines_of_test():
+    yield from stopping_new_machines()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def machines_of_file():
+    yield from stopping_new_machines()
 
 
 @pytest.fixture(scope="session")
@@ -102,6 +121,7 @@ def cluster(configured):
     """Three machines that were made a cluster as the page about the installation says."""
     machines = configured("kms-0", "kms-1", "kms-2")
     for machine in machines:
+        machine.is_shared = True
         # As the page about seals says, for one of its commands.
         settings = machine.read("/etc/keystead/keystead.toml")
         settings = settings.replace("[cluster]", "[cluster]\nunseal_members = true")

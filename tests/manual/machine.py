@@ -5,11 +5,13 @@ overlay over this machine's files that goes when the machine does. Needs root in
 of its own, as `in_own_network` of scripts/lib/common.sh makes one.
 """
 
+import contextlib
 import os
 import pty
 import re
 import select
 import shutil
+import signal
 import subprocess
 import textwrap
 import time
@@ -52,6 +54,8 @@ class Machine:
     background: list = field(default_factory=list)
     folder: str = "/root"
     printed: str = ""
+    # Whether the tests of several files use it.
+    is_shared: bool = False
 
     @property
     def address(self):
@@ -75,10 +79,17 @@ class Machine:
         return self
 
     def stop(self):
-        for process in self.background:
+        """Ends all processes of the machine, also those that its commands have left running."""
+        if self.holder.poll() is None:
+            namespace = os.readlink(f"/proc/{self.holder.pid}/ns/uts")
+            for pid in filter(str.isdigit, os.listdir("/proc")):
+                # A process may end meanwhile.
+                with contextlib.suppress(OSError):
+                    if os.readlink(f"/proc/{pid}/ns/uts") == namespace:
+                        os.kill(int(pid), signal.SIGKILL)
+        for process in (*self.background, self.holder):
             process.kill()
-        self.holder.kill()
-        self.holder.wait()
+            process.wait()
 
     def command(self, text):
         """A shell of the machine's that runs a text and ends at the first command that fails."""
