@@ -1,4 +1,4 @@
-"""The test cases of OASIS, read from the Go module in KMIP_GO_SOURCE, and PyKMIP's own tests."""
+"""The test cases of OASIS, read from the path in KEYSTEAD_KMIP_CASES, and PyKMIP's own tests."""
 
 import collections
 import os
@@ -6,6 +6,7 @@ import pathlib
 import re
 import subprocess
 import sys
+import tarfile
 import time
 import xml.etree.ElementTree as ET
 
@@ -16,6 +17,7 @@ from protocols.kmip.ttlv import Connection, identifier, item
 from support.audit_trail import development_node
 from support.node import clean_environment
 
+CASE_COUNT = 410
 SERVED = [
     "DiscoverVersions",
     "Query",
@@ -126,13 +128,32 @@ def run_case(wire, file, root):
     return Case(root).run(wire, lambda step: time.sleep(5 * (step == 3)))
 
 
-def test_every_case_of_oasis_that_needs_only_what_is_served_passes(node):
-    files = sorted(pathlib.Path(os.environ["KMIP_GO_SOURCE"]).glob("kmiptest/testdata/*/*.xml"))
+@pytest.fixture
+def cases():
+    """The path and the XML of each case, from a folder or a tar archive."""
+    if not (given := os.environ.get("KEYSTEAD_KMIP_CASES")):
+        pytest.skip(f"the {CASE_COUNT} test cases of OASIS, because KEYSTEAD_KMIP_CASES is not set")
+    path, found = pathlib.Path(given), {}
+    assert path.exists(), f"KEYSTEAD_KMIP_CASES names {path}, which does not exist"
+    archives = [path]
+    if path.is_dir():
+        found = {file: file.read_bytes() for file in path.rglob("*.xml")}
+        archives = [] if found else path.glob("*.tar*")
+    for packed in archives:
+        with tarfile.open(packed) as archive:
+            for member in archive:
+                if member.name.endswith(".xml"):
+                    found[pathlib.Path(member.name)] = archive.extractfile(member).read()
+    assert len(found) == CASE_COUNT, f"KEYSTEAD_KMIP_CASES names {path}, with {len(found)} cases"
+    return sorted(found.items())
+
+
+def test_every_case_of_oasis_that_needs_only_what_is_served_passes(cases, node):
     counts, failures = collections.defaultdict(collections.Counter), {}
     tls = [node.exports[name] for name in ("KMIP_CERT", "KMIP_KEY", "KMIP_CA")]
-    for file in files:
+    for file, xml in cases:
         root, profile = (
-            ET.parse(file).getroot(),
+            ET.fromstring(xml),
             re.match("CS.[A-Z]+|[A-Z]+", file.name)[0].replace("_", "-"),
         )
         result = "faulty" if file.name.startswith(tuple(FAULTY)) else what_is_not_served(root)
@@ -151,7 +172,6 @@ def test_every_case_of_oasis_that_needs_only_what_is_served_passes(node):
     for profile, results in sorted(counts.items()):
         print(profile, dict(results))
     print("all", dict(sum(counts.values(), collections.Counter())))
-    assert len(files) == 410
     assert not failures, "\n".join(map(str, failures.items()))
 
 
