@@ -1,5 +1,8 @@
 use keystead_oidc::KeySource;
 
+use keystead_lifecycle::seals::{KmsDriver, KmsKey, install_kms_driver};
+use zeroize::Zeroizing;
+
 use super::*;
 
 const MINIMAL_CONFIG: &str = r#"
@@ -96,8 +99,22 @@ fn admin_listener_requires_a_client_ca_and_a_certificate() {
     assert_eq!(admin.listen.port(), 1);
 }
 
+/// A program without a driver refuses the setting, but reading it calls no KMS.
+struct UnusedDriver;
+
+impl KmsDriver for UnusedDriver {
+    fn encrypt(&self, _: &KmsKey, _: &[u8], _: &str) -> Result<Vec<u8>, String> {
+        unreachable!()
+    }
+
+    fn decrypt(&self, _: &KmsKey, _: &[u8], _: &str) -> Result<Zeroizing<Vec<u8>>, String> {
+        unreachable!()
+    }
+}
+
 #[test]
 fn kms_seal_accepts_a_key_id_and_rejects_an_alias() {
+    install_kms_driver(&UnusedDriver);
     let seal = |key: &str| {
         parse(
             &MINIMAL_CONFIG
