@@ -198,7 +198,10 @@ pub fn misspelt_env_vars(
 ) -> Vec<(String, String)> {
     let known: Vec<_> = keys.iter().map(|(section, name, _)| env_var_name(section, name)).collect();
     let nearest = |name: &String| {
-        let mut known = known.iter().map(|known| (edit_distance(known, name), known));
+        // Each command does this for each variable, so it compares the lengths first.
+        let length = name.chars().count();
+        let similar = known.iter().filter(|known| known.len().abs_diff(length) <= 2);
+        let mut known = similar.map(|known| (edit_distance(known, name), known));
         known.find(|(edits, _)| (1..=2).contains(edits)).map(|(_, known)| known.clone())
     };
     let own = names.filter(|name| name.starts_with("KEYSTEAD_") && !known.contains(name));
