@@ -11,15 +11,25 @@ const PLACEHOLDER: &str = "provided-by-keystead-rocksdb-library";
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=compile");
     println!("cargo:rerun-if-env-changed=ROCKSDB_LIB_DIR");
-    if env::var_os("ROCKSDB_LIB_DIR").is_none_or(|folder| folder != PLACEHOLDER) {
+    println!("cargo:rerun-if-env-changed=ROCKSDB_COMPILE");
+    // With this variable, librocksdb-sys compiles the library in any case.
+    let compiles_itself = env::var("ROCKSDB_COMPILE")
+        .is_ok_and(|value| value == "1" || value.eq_ignore_ascii_case("true"));
+    if compiles_itself || env::var_os("ROCKSDB_LIB_DIR").is_none_or(|folder| folder != PLACEHOLDER)
+    {
         return Ok(());
     }
     let is_optimised = env::var("PROFILE")? == "release" || env::var("OPT_LEVEL")? != "0";
+    // These are the compiler and the flags for the target. The script chooses the optimisation.
+    let mut build = cc::Build::new();
+    let compiler = build.cpp(true).opt_level(0).debug(false).warnings(false).try_get_compiler()?;
     let output = Command::new("bash")
         .arg("compile")
         .arg(if is_optimised { "optimised" } else { "quick" })
         .arg(env::var("DEP_ROCKSDB_CARGO_MANIFEST_DIR")?)
-        .env("CXX", cc::Build::new().cpp(true).try_get_compiler()?.path())
+        .args(compiler.args())
+        .env("CXX", compiler.path())
+        .env("AR", build.try_get_archiver()?.get_program())
         .stderr(Stdio::inherit())
         .output()?;
     if !output.status.success() {

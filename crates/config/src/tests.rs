@@ -1,6 +1,5 @@
-use keystead_oidc::KeySource;
-
 use keystead_lifecycle::seals::{KmsDriver, KmsKey, install_kms_driver};
+use keystead_oidc::KeySource;
 use zeroize::Zeroizing;
 
 use super::*;
