@@ -220,5 +220,12 @@ run_pytest() {
   env --chdir="$ROOT/tests" "$venv/bin/python" -m pytest "$@"
 }
 
+# The tests that need no cluster, and their neighbours in the same folders. Long checks repeat them with other builds.
+# shellcheck disable=SC2034
+CONFORMANCE=(
+  api access identity cli server key_stores clients/sdks protocols/{grpc,xks}
+  audit seals/test_credential_seal.py upgrades/test_{data_folders,frozen_archives_and_transit,frozen_trails_and_files}.py
+)
+
 # has_commit COMMIT: whether this clone has it. A shallow clone or an archive does not.
 has_commit() { git -C "$ROOT" cat-file -e "$1^{commit}" 2>/dev/null; }

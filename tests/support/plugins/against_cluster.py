@@ -16,6 +16,7 @@ ONE_FILE_IN = 16
 
 def pytest_addoption(parser):
     parser.addoption("--cluster", action="store_true", help="test a cluster, not `keystead dev`")
+    parser.addoption("--no-cluster", action="store_true", help="repeat no test against a cluster")
 
 
 # This comes after the sample, so a cluster gets the same cells as the development node.
@@ -32,7 +33,9 @@ def pytest_generate_tests(metafunc):
     takes_turns = "one_node" not in marks and "channels" not in metafunc.fixturenames
     if metafunc.config.option.cluster:
         places = [one_node] if "one_node" in marks else NODES + [IN_TURN] * takes_turns
-    elif "slow" not in marks and (file == ALWAYS_REPEATED or (number + seed()) % ONE_FILE_IN == 0):
+    elif "slow" in marks or metafunc.config.option.no_cluster:
+        return
+    elif file == ALWAYS_REPEATED or (number + seed()) % ONE_FILE_IN == 0:
         places = [pytest.param(None, id=pytest.HIDDEN_PARAM), IN_TURN if takes_turns else one_node]
     else:
         return
