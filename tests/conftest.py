@@ -10,6 +10,7 @@ import botocore.auth
 import botocore.compat
 import grpc
 import pytest
+from support import ports
 from support.cluster import running
 from support.in_turn import InTurn
 from support.key_stores import Backends
@@ -38,6 +39,7 @@ def pytest_configure(config):
 def no_node_outlives_its_file():
     yield
     kill_launched()
+    ports.release_all()
 
 
 @pytest.fixture(scope="module")

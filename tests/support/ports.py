@@ -9,13 +9,14 @@ import socket
 import tempfile
 
 # Below the ports that connections get, and apart from those of `crates/harness/src/node.rs`.
-PORTS = range(20000, 32000)
+# Tests that sudo runs cannot see the claims of the others, so they have ports of their own.
+PORTS = range(20000, 22000) if "KEYSTEAD_BESIDE_USER" in os.environ else range(22000, 32000)
 STEP = 10
 taken = set()
 
 
 def take(count):
-    """So many ports in a row that nobody listens on. They are this process's until it ends:
+    """So many ports in a row that nobody listens on. They are this process's until `release_all`:
     neither it nor another one of the same user gets them here once more."""
     firsts = range(PORTS.start, PORTS.stop - count, STEP)
     for first in random.sample(firsts, len(firsts)):
@@ -24,6 +25,12 @@ def take(count):
             taken.update(ports)
             return ports
     raise RuntimeError(f"no {count} ports in a row are free")
+
+
+def release_all():
+    """Gives the ports back. One process runs many files, and would use them all up."""
+    fcntl.lockf(claims(), fcntl.LOCK_UN, len(PORTS), PORTS.start)
+    taken.clear()
 
 
 @functools.cache

@@ -71,9 +71,12 @@ def pytest_runtest_protocol(item, nextitem):
     for report in REPORTS.pop(item.nodeid):
         report.processor_seconds = ProcessorClock.lap()
         item.ihook.pytest_runtest_logreport(report=report)
-    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
     # Earlier tests of this file may have left fixtures that the next test does not share.
-    item.session._setupstate.teardown_exact(nextitem)
+    fixtures = item.session._setupstate
+    call = pytest.CallInfo.from_call(lambda: fixtures.teardown_exact(nextitem), "teardown")
+    if call.excinfo:
+        item.ihook.pytest_runtest_logreport(report=pytest.TestReport.from_item_and_call(item, call))
+    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
     return True
 
 

@@ -69,7 +69,8 @@ def pytest_collection_modifyitems(config, items):
         deselect(config, items, [item for item in items if item.get_closest_marker("long")])
     if is_sampled(config):
         slow = [item for item in items if item.get_closest_marker("slow")]
-        del slow[seed() % ONE_SLOW_TEST_IN :: ONE_SLOW_TEST_IN]
+        shares = max(1, min(ONE_SLOW_TEST_IN, len(slow)))
+        del slow[seed() % shares :: shares]
         deselect(config, items, slow)
 
 
