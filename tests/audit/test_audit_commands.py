@@ -345,6 +345,8 @@ class TestFiles:
 
     def test_several_files_are_merged(self, server, story, tmp_path):
         lines = output(audit(server, "export", "--key", ALIAS)).splitlines(keepends=True)
+        # Other tests of this file use the key after the story.
+        del lines[len(story.calls) :]
         (tmp_path / "new").write_text("".join(lines[3:]))
         (tmp_path / "old").write_text("".join(lines[:5]))
         (tmp_path / "empty").touch()
