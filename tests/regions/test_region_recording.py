@@ -45,7 +45,8 @@ def materials(node):
 @pytest.mark.skipif(not HARNESS, reason="KEYSTEAD_HARNESS names no program that opens materials")
 def test_a_recording_tells_nothing(tmp_path):
     links, log = Links(keep=True), tmp_path / "keys"
-    with connected(size=1, ways=links, environment={"SSLKEYLOGFILE": str(log)}) as both:
+    environment = {"SSLKEYLOGFILE": str(log), "KEYSTEAD_TEST_TLS_KEYS": "1"}
+    with connected(size=1, ways=links, environment=environment) as both:
         here, there = both.clients()
         private = [name for kms in (here, there) for name in all_of_a_single_region_key(kms)]
         shared = [replicated(here, there, OTHER_REGION) for _ in range(3)]
