@@ -5,11 +5,11 @@ import json
 import re
 import shutil
 import subprocess
-import tarfile
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from support.archives import unpack
 from support.node import ROOT, binary, eventually, serving
 from support.tools import tool
 
@@ -219,8 +219,7 @@ def test_a_proof_with_another_signed_checkpoint_is_refused(trail, tmp_path):
 
 
 def test_the_trail_and_the_proofs_of_the_first_signing_release(tmp_path):
-    with tarfile.open(ROOT / "tests/data/afd3e0a.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    unpack(ROOT / "tests/data/afd3e0a.tar.gz", tmp_path)
     [kept] = tmp_path.rglob("auditor")
     old = Trail(kept / "verifier.key", kept / "checkpoints", kept.parent / "audit.json.d", {}, {})
     assert sizes(printed(old.check_trees(old.directory))) == sizes(old.checkpoints.read_text())
