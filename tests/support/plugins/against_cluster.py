@@ -46,5 +46,8 @@ def pytest_collection_modifyitems(config, items):
     def has_cluster(item):
         return hasattr(item, "callspec") and item.callspec.params.get("place_of_node")
 
-    if config.option.cluster:
-        deselect(config, items, [item for item in items if not has_cluster(item)])
+    def is_unwanted(item):
+        # One cell of a table can have the marker `dev` too.
+        return item.get_closest_marker("dev") if has_cluster(item) else config.option.cluster
+
+    deselect(config, items, list(filter(is_unwanted, items)))
