@@ -14,7 +14,8 @@ use_temporary_folder() {
   export TMPDIR
   # Some tests start a node as another account.
   chmod 711 "$TMPDIR"
-  measure_folder "$TMPDIR" >"$TMPDIR/sizes" 2>/dev/null &
+  touch "$TMPDIR/sizes"
+  measure_folder "$TMPDIR" >>"$TMPDIR/sizes" 2>/dev/null &
   MEASURING=$!
   trap leave_temporary_folder EXIT
 }
