@@ -77,7 +77,9 @@ pub struct DevArguments {
     config: Option<PathBuf>,
 }
 
-pub async fn run(arguments: DevArguments) -> Result<()> {
+/// Puts the directory of an ephemeral demo into `temporary`. The caller drops it after the runtime,
+/// because the node's background tasks write there until then.
+pub async fn run(arguments: DevArguments, temporary: &mut Option<TempDir>) -> Result<()> {
     logging::install(false);
     let signals = ShutdownSignals::watch()?;
     harden_process();
@@ -87,7 +89,7 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     }
     let (address, has_demo) = (arguments.listen, arguments.demo);
     let needs_directory = has_demo && arguments.ephemeral && address.ip().is_loopback();
-    let temporary = needs_directory.then(directory_for_demo).flatten();
+    *temporary = needs_directory.then(directory_for_demo).flatten();
     let kmip_files = (arguments.kmip_listen.is_some() && arguments.ephemeral)
         .then(tempfile::tempdir)
         .transpose();

@@ -247,6 +247,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         Command::Key(arguments) if arguments.is_check() => exit::QUESTION_FAILED,
         _ => exit::FAILED,
     };
+    let mut demo_directory = None;
     let result = runtime.block_on(async {
         // `diagnose` must work with invalid settings.
         if !matches!(arguments.command, Command::Diagnose(_)) {
@@ -260,7 +261,7 @@ pub fn run(commit: &'static str) -> ExitCode {
                 let allowed = explain::explain(arguments).await?;
                 return Ok(if allowed { ExitCode::SUCCESS } else { exit::DENIED.into() });
             }
-            Command::Dev(arguments) => dev::run(arguments).await,
+            Command::Dev(arguments) => dev::run(arguments, &mut demo_directory).await,
             Command::Server(arguments) => server::run(arguments).await,
             Command::Xks(arguments) => xks::run(arguments, VERSION).await,
             Command::Tang(arguments) => Box::pin(tang::run(arguments)).await,
@@ -311,6 +312,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         .map(|()| ExitCode::SUCCESS)
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
+    drop(demo_directory);
     logging::flush();
     result.unwrap_or_else(|error| report_error(&error, failed))
 }
