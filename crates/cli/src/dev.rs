@@ -77,7 +77,7 @@ pub struct DevArguments {
     config: Option<PathBuf>,
 }
 
-/// Puts the directory of an ephemeral demo into `temporary`. The caller drops it after the runtime,
+/// Puts the directory of an ephemeral demo into `temporary`. The caller removes it after the runtime,
 /// because the node's background tasks write there until then.
 pub async fn run(arguments: DevArguments, temporary: &mut Option<TempDir>) -> Result<()> {
     logging::install(false);
@@ -140,6 +140,14 @@ fn directory_for_demo() -> Option<TempDir> {
     dev::temporary_directory()
         .inspect_err(|error| eprint_line(&format!("{lacking}: {error:#}")))
         .ok()
+}
+
+/// The audit trail's own thread may add its last files meanwhile, which makes an attempt fail.
+pub fn remove_demo_directory(directory: &TempDir) {
+    let remove = || std::fs::remove_dir_all(directory);
+    if let Err(error) = remove().or_else(|_| remove()).or_else(|_| remove()) {
+        eprint_line(&format!("cannot remove {}: {error}", directory.path().display()));
+    }
 }
 
 async fn finish_start(demo: Option<Client>, link: Option<String>) {

@@ -312,7 +312,9 @@ pub fn run(commit: &'static str) -> ExitCode {
         .map(|()| ExitCode::SUCCESS)
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
-    drop(demo_directory);
+    if let Some(directory) = &demo_directory {
+        dev::remove_demo_directory(directory);
+    }
     logging::flush();
     result.unwrap_or_else(|error| report_error(&error, failed))
 }
