@@ -16,6 +16,15 @@ PATH = "/.well-known/jwks.json"
 PREFIX = "alias/well-known/jwks/"
 
 
+@pytest.fixture
+def kms(kms):
+    """Withdraws a test's keys. A set has at most 100, and a cluster gets each test four times."""
+    yield kms
+    for alias in kms.get_paginator("list_aliases").paginate().build_full_result()["Aliases"]:
+        if alias["AliasName"].startswith(PREFIX):
+            kms.delete_alias(AliasName=alias["AliasName"])
+
+
 def get(node, prefix=f"/{ACCOUNT}", method="GET", **how):
     with urllib3.PoolManager(ca_certs=node.authority) as pool:
         return pool.request(method, f"{node.endpoint}{prefix}{PATH}", retries=False, **how)
