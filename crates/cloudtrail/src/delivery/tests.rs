@@ -1,6 +1,7 @@
 //! Delivers a real node's trail to a faulty store. The judge reads only the store, the public key and
 //! the metrics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -165,6 +166,27 @@ fn refusing(operation: Option<Operation>, prefix: &str, kind: ErrorKind) -> Faul
 
 #[tokio::test]
 async fn all_records_arrive_once_through_random_faults_and_restarts() {
+    let world = deliver_through_random_faults(false).await;
+    assert_eq!(world.store.overwritten(), [""; 0]);
+}
+
+/// A read that is refused for expired credentials looks like one that the credentials do not allow.
+/// A resumed delivery then writes its objects again.
+#[tokio::test]
+async fn no_object_changes_if_credentials_expire_among_random_faults() {
+    deliver_through_random_faults(true).await;
+}
+
+/// Checks that each record arrives once, and that no object changes its contents.
+async fn deliver_through_random_faults(credentials_expire: bool) -> World {
+    let mut first_contents = BTreeMap::new();
+    let mut assert_unchanged = |store: &MemoryStore| {
+        for path in store.paths() {
+            let contents = store.get(&path).unwrap();
+            let first = first_contents.entry(path.clone()).or_insert_with(|| contents.clone());
+            assert_eq!(*first, contents, "{path}");
+        }
+    };
     let seed = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut rng = Rng::with_seed(seed);
     let mut world = World::new(seed).await;
@@ -175,7 +197,7 @@ async fn all_records_arrive_once_through_random_faults_and_restarts() {
             0 => faults.lost_replies = 0.7,
             1 => faults.throttling = 0.5,
             2 => faults.hangs = true,
-            3 => world.store.expire_credentials(),
+            3 if credentials_expire => world.store.expire_credentials(),
             4 => faults = refusing(None, LAST_DIGESTS, ErrorKind::NoAnswer),
             5 => faults = refusing(Some(Operation::Write), "", ErrorKind::Refused),
             _ => {}
@@ -185,6 +207,7 @@ async fn all_records_arrive_once_through_random_faults_and_restarts() {
         faults.refuses_overwrites = rng.bool();
         world.store.set_faults(faults);
         world.fails_after(rng.u64(100..6000)).await;
+        assert_unchanged(&world.store);
         if rng.bool() {
             world.restart();
         }
@@ -192,7 +215,8 @@ async fn all_records_arrive_once_through_random_faults_and_restarts() {
     world.store.set_faults(Faults::default());
     assert!(!world.fails_after(30_000).await);
     assert_eq!(world.judge(), [""; 0]);
-    assert_eq!(world.store.overwritten(), [""; 0]);
+    assert_unchanged(&world.store);
+    world
 }
 
 #[tokio::test]
