@@ -100,7 +100,7 @@ class History:
 
         def is_upgraded():
             is_raised = all(
-                n.status()["ClusterVersion"] == CLUSTER_VERSION for n in self.cluster.nodes
+                n.polled_status().cluster_version == CLUSTER_VERSION for n in self.cluster.nodes
             )
             return is_raised and node.run("audit", "verify").returncode == 0
 

@@ -371,7 +371,7 @@ def test_an_upgrade_keeps_every_record():
         for node in old:
             upgrade(node)
         eventually(
-            lambda: all(node.status()["ClusterVersion"] == CLUSTER_VERSION for node in old),
+            lambda: all(node.polled_status().cluster_version == CLUSTER_VERSION for node in old),
             PATIENCE_SECONDS,
             cluster.describe,
         )

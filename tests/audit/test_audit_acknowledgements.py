@@ -45,7 +45,7 @@ def lose(node, key):
     node.kill()
     shutil.rmtree(node.folder)
     node.configure().start()
-    eventually(lambda: len(node.members()) == 3, PATIENCE_SECONDS, node.last_words)
+    eventually(lambda: len(node.polled_members()) == 3, PATIENCE_SECONDS, node.last_words)
 
 
 def test_an_acknowledgement_covers_one_loss_of_a_member():

@@ -38,7 +38,7 @@ def use_new_key(node):
 def replace(node):
     shutil.rmtree(node.folder)
     node.configure().start()
-    eventually(lambda: len(node.members()) == 3, PATIENCE_SECONDS, node.last_words)
+    eventually(lambda: len(node.polled_members()) == 3, PATIENCE_SECONDS, node.last_words)
 
 
 @needs_faketime

@@ -38,7 +38,7 @@ def test_members_get_new_addresses(moved):
             assert opens(node, written)
 
         def known():
-            return {member["Address"] for member in cluster.await_leader().members().values()}
+            return {member.address for member in cluster.await_leader().polled_members().values()}
 
         eventually(
             lambda: known() == {node.peers for node in cluster.nodes}, PATIENCE_SECONDS, known

@@ -82,7 +82,7 @@ def test_full(cluster, role, left):
             node.client().tag_resource(KeyId=key, Tags=tags)
         assert not node.leads
 
-    eventually(lambda: not node.status()["DiskFull"], PATIENCE_SECONDS, node.output)
+    eventually(lambda: not node.polled_status().disk_full, PATIENCE_SECONDS, node.output)
     node.client().tag_resource(KeyId=key, Tags=[{"TagKey": "b", "TagValue": "again"}])
     [newest] = [
         tag["TagValue"]
@@ -104,7 +104,7 @@ def test_a_leader_dies_while_all_disks_are_full(cluster):
         for node in cluster.nodes:
             disks.enter_context(filled(node, MIN_FREE - MEBIBYTE))
         for node in cluster.nodes:
-            eventually(lambda node=node: node.status()["DiskFull"], PATIENCE_SECONDS, node.output)
+            eventually(lambda n=node: n.polled_status().disk_full, PATIENCE_SECONDS, node.output)
         leader = cluster.await_leader()
         others = cluster.others(leader)
         leader.kill()

@@ -124,7 +124,7 @@ def make_snapshots(cluster, keys):
     # It keeps two fifths of what is between two.
     fill(leader, "TagResource", messages, SNAPSHOT_EVERY * 7 // 5)
     eventually(
-        lambda: all((node.status()["PurgedIndex"] or 0) >= before for node in cluster.running),
+        lambda: all(node.polled_status().purged >= before for node in cluster.running),
         PATIENCE_SECONDS,
         cluster.describe,
     )

@@ -72,7 +72,7 @@ def test_a_new_member_joins_afterwards(cluster):
     newcomer = cluster.add(len(cluster.nodes) + 1).configure()
     newcomer.start()
     eventually(
-        lambda: newcomer.node_id in cluster.await_leader().members(),
+        lambda: newcomer.node_id in cluster.await_leader().polled_members(),
         PATIENCE_SECONDS,
         cluster.describe,
     )

@@ -80,7 +80,7 @@ def test_a_member(clock, end):
             else:
                 assert caller.stop() == 0
                 node.done("cluster", "remove", caller.name)
-                eventually(lambda: len(node.members()) == 2, TIMEOUT, node.last_words)
+                eventually(lambda: len(node.polled_members()) == 2, TIMEOUT, node.last_words)
             assert not is_answered()
 
 

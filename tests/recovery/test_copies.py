@@ -20,7 +20,7 @@ def test_the_original_refuses_a_copy():
         original.start()
 
         def is_refused():
-            recorded = {member["Address"] for member in others[0].members().values()}
+            recorded = {member.address for member in others[0].polled_members().values()}
             assert recorded == addresses
             # It would stop if a member told it that its disk is behind.
             assert copy.is_running, copy.last_words()
@@ -48,7 +48,7 @@ def test_a_member_that_moves_is_no_copy():
             moving.configure().restart()
 
             def is_recorded(address=address):
-                return address in {member["Address"] for member in other.members().values()}
+                return address in {member.address for member in other.polled_members().values()}
 
             eventually(is_recorded, PATIENCE_SECONDS, cluster.describe)
         assert not any(REFUSED in node.output() for node in cluster.others(moving))

@@ -195,7 +195,7 @@ def test_it_stays_off_while_a_member_is_away_or_of_an_earlier_release():
         assert "upgrade all members" in team.alice.refusal("dual-control", "on")
         old.program = None
         old.restart()
-        eventually(lambda: old.status()["ClusterVersion"] == 12, 60, cluster.describe)
+        eventually(lambda: old.polled_status().cluster_version == 12, 60, cluster.describe)
         assert old.stop() == 0
         cluster.settle()
         assert f"{old.name} does not answer" in team.alice.refusal("dual-control", "on")
@@ -223,7 +223,7 @@ def test_a_certificate_from_a_former_member_admits_nobody(program):
         for node in cluster.nodes if program else []:
             node.program = None
             node.restart()
-        eventually(lambda: cluster.nodes[0].status()["ClusterVersion"] == 12, 60, cluster.describe)
+        eventually(lambda: cluster.nodes[0].polled_status().cluster_version == 12, 60, cluster.describe)
         team = Team(cluster.settle())
         assert "trust no other" in team.approved("dual-control", "on")
         former.launch()

@@ -12,7 +12,7 @@ import tempfile
 import time
 
 import grpc
-from support import ports
+from support import admin_socket, ports
 import urllib3
 from support.certificates import Authority
 from support.node import ACCOUNT, ENDPOINTS, EXPORT, OTHER_ACCOUNT, REGION, Server, eventually
@@ -180,6 +180,15 @@ class Member(Server):
         [region] = json.loads(self.done("status", "--output", "json"))["Regions"]
         return region
 
+    def polled_status(self):
+        """Returns the admin API's `RegionStatus`. Unlike `status`, this starts no program."""
+        [region] = admin_socket.ask(self.data, "Status").regions
+        return region
+
+    def polled_members(self):
+        """Returns the admin API's `Member`s by node id. Unlike `members`, this starts no program."""
+        return {each.node_id: each for each in admin_socket.ask(self.data, "Members").members}
+
     def leadership(self):
         """Raft's gauges `is_leader`, `has_leader` and `term`; none while it does not answer."""
         if self.program is None:
@@ -190,9 +199,9 @@ class Member(Server):
             if found:
                 return {name: float(value) for name, value in found}
         # A released program may lack these gauges.
-        status = self.status()
-        is_leader, has_leader = status["Role"] == "leader", status["Leader"] is not None
-        return {"is_leader": is_leader, "has_leader": has_leader, "term": status["Term"]}
+        status = self.polled_status()
+        has_leader = status.HasField("leader")
+        return {"is_leader": is_leading(status), "has_leader": has_leader, "term": status.term}
 
     def situations(self):
         report = json.loads(self.done("diagnose", "--log", "/dev/null"))
@@ -205,11 +214,11 @@ class Member(Server):
 
     @property
     def leads(self):
-        return self.status()["Role"] == "leader"
+        return is_leading(self.polled_status())
 
     @property
     def node_id(self):
-        return self.status()["NodeId"]
+        return self.polled_status().node_id
 
     def kill(self):
         """Ends the process as a power cut does."""
@@ -424,6 +433,11 @@ def running(settings=None, environment=None, within=None, **about):
             cluster.stop()
         finally:
             cluster.kill()
+
+
+def is_leading(status):
+    roles = status.DESCRIPTOR.fields_by_name["role"].enum_type.values_by_name
+    return status.role == roles["ROLE_LEADER"].number
 
 
 def is_stopped(task):

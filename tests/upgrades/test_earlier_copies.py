@@ -38,7 +38,7 @@ def test_only_a_copy_from_before_the_upgrade_needs_no_proof(tmp_path):
 
         node.program = None
         node.restart()
-        eventually(lambda: node.status()["ClusterVersion"] >= 12, 30, node.output)
+        eventually(lambda: node.polled_status().cluster_version >= 12, 30, node.output)
         assert_kept()
 
         original = source.client().create_key()["KeyMetadata"]["Arn"]

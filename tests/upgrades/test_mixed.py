@@ -130,7 +130,7 @@ def test_after_the_upgrade_a_federated_user_can_stand_wherever_a_principal_can(m
     for node in mixed.nodes[1:]:
         upgrade(node)
     node, other, _ = mixed.nodes
-    eventually(lambda: node.status()["ClusterVersion"] == CLUSTER_VERSION, 60, mixed.describe)
+    eventually(lambda: node.polled_status().cluster_version == CLUSTER_VERSION, 60, mixed.describe)
     for call, members in newer_sessions(node, mixed):
         session = credentials(call(**members)["Credentials"])
         assert other.client("sts", credentials=session).get_caller_identity()["Account"] == ACCOUNT

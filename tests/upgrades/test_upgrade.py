@@ -100,7 +100,7 @@ class Callers:
 
 
 def cluster_versions(nodes):
-    return {node.status()["ClusterVersion"] for node in nodes}
+    return {node.polled_status().cluster_version for node in nodes}
 
 
 def keys_digest(node):
@@ -118,7 +118,7 @@ def lose_material(cluster):
     import_material(kms, key, os.urandom(32))
     kms.delete_imported_key_material(KeyId=key["KeyId"])
     eventually(
-        lambda: all(node.status()["PurgedIndex"] for node in cluster.nodes),
+        lambda: all(node.polled_status().purged for node in cluster.nodes),
         PATIENCE_SECONDS,
         cluster.describe,
     )

@@ -129,7 +129,7 @@ def run(release, full):
                     replace(node, released)
 
         def versions():
-            return {node.status()["ClusterVersion"] for node in cluster.nodes}
+            return {node.polled_status().cluster_version for node in cluster.nodes}
 
         if full:
             eventually(lambda: versions() == {CLUSTER_VERSION}, PATIENCE_SECONDS, versions)
