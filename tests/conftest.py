@@ -4,7 +4,9 @@ import contextlib
 import datetime
 import functools
 import os
+import pathlib
 import sys
+import tempfile
 
 import botocore.auth
 import botocore.compat
@@ -12,6 +14,7 @@ import grpc
 import pytest
 from support import ports
 from support.cluster import running
+from support.formed_directory import FormedDirectory
 from support.in_turn import InTurn
 from support.key_stores import Backends
 from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION
@@ -51,6 +54,20 @@ def backends(tmp_path_factory):
 def cluster():
     """A cluster that the tests of a file share; each leaves it whole."""
     with running() as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def formed_directory():
+    # The path of the admin socket may have only 107 characters.
+    with tempfile.TemporaryDirectory(prefix="keystead-") as folder:
+        yield FormedDirectory(pathlib.Path(folder))
+
+
+@pytest.fixture
+def own_cluster(formed_directory):
+    """A cluster that the test may damage. It starts from a directory that its file forms once."""
+    with formed_directory.running() as cluster:
         yield cluster
 
 

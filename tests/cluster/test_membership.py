@@ -1,7 +1,7 @@
 """Members come, vote, lead, go, and come back with an empty disk."""
 
 import pytest
-from support.cluster import Member, running
+from support.cluster import Member
 from audit.coverage_runs import trail_of
 from support.node import OTHER_ACCOUNT, eventually
 from support.sealing import page
@@ -11,10 +11,9 @@ PATIENCE_SECONDS = 30
 
 
 @pytest.fixture
-def cluster():
+def cluster(own_cluster):
     """A cluster of the test's own, for it is not the same afterwards."""
-    with running() as cluster:
-        yield cluster
+    return own_cluster
 
 
 def members(cluster):

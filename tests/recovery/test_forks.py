@@ -48,9 +48,8 @@ class Disaster:
 
 
 @pytest.fixture
-def disaster():
-    with running() as cluster:
-        yield Disaster(cluster)
+def disaster(own_cluster):
+    return Disaster(own_cluster)
 
 
 def new_ciphertext(node):

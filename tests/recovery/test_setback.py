@@ -14,10 +14,9 @@ SAYS = "the disk of this node was rolled back"
 
 
 @pytest.fixture
-def cluster():
+def cluster(own_cluster):
     """A cluster of the test's own, for it is not the same afterwards."""
-    with running() as cluster:
-        yield cluster
+    return own_cluster
 
 
 def copied(node):

@@ -41,10 +41,11 @@ LEADERSHIP = re.compile(r"^keystead_raft_(is_leader|has_leader|term)\b\S* (\S+)$
 class Member(Server):
     """One node of a cluster."""
 
-    def __init__(self, cluster, number, settings=None):
+    def __init__(self, cluster, number, settings=None, port_numbers=None):
         self.cluster, self.number = cluster, number
         self.name = f"node-{number}"
-        self.ports = dict(zip((*LISTEN, "operators"), ports.take(len(LISTEN) + 1), strict=True))
+        port_numbers = port_numbers or ports.take(len(LISTEN) + 1)
+        self.ports = dict(zip((*LISTEN, "operators"), port_numbers, strict=True))
         self.operations = f"http://127.0.0.1:{self.ports['operations']}"
         self.own = settings or {}
         self.process = None
