@@ -82,8 +82,8 @@ class History:
 
     def settle(self):
         def is_whole():
-            lists = [node.members() for node in self.cluster.nodes]
-            return all(len(one) == 3 and all(m["Voter"] for m in one.values()) for one in lists)
+            lists = [node.polled_members() for node in self.cluster.nodes]
+            return all(len(one) == 3 and all(m.voter for m in one.values()) for one in lists)
 
         self.cluster.start()
         eventually(is_whole, PATIENCE_SECONDS, self.cluster.describe)

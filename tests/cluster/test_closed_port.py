@@ -21,8 +21,8 @@ def test_a_leader_that_nobody_can_call_hands_over():
         cluster.start()
 
         def is_recorded():
-            known = [member for node in followers for member in node.members().values()]
-            return all(member["Address"] != leader.peers for member in known)
+            known = [member for node in followers for member in node.polled_members().values()]
+            return all(member.address != leader.peers for member in known)
 
         eventually(is_recorded, PATIENCE_SECONDS, cluster.describe)
         leader.lead()
