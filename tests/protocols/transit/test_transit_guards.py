@@ -136,23 +136,12 @@ def test_deletion_keeps_the_waiting_period(node, root, key):
     assert node.client().describe_key(KeyId=arn)["KeyMetadata"]["KeyState"] == "PendingDeletion"
 
 
+# These cases test the wire; crates/server/tests/it/transit_refusals.rs has the whole table.
 @pytest.mark.parametrize(
     "path, body, cause",
     [
-        ("export/encryption-key/{}", {}, "never leaves"),
-        ("backup/{}", {}, "never leaves"),
         ("keys/new", {"exportable": True}, "never leaves"),
-        ("keys/new", {"convergent_encryption": "true"}, "random salt"),
-        ("keys/new", {"auto_rotate_period": "12h"}, "1 to 2560"),
-        ("keys/{}/config", {"deletion_allowed": True, "min_decryption_version": 2}, "1 to 1"),
-        ("keys/{}/trim", {}, "min_decryption_version"),
-        ("encrypt/new", {"plaintext": DATA, "type": "ed25519"}, "not found"),
-        ("encrypt/{}", {"plaintext": DATA, "nonce": DATA}, "nonce"),
-        ("encrypt/{}", {"plaintext": DATA, "key_version": 2}, "latest"),
-        ("encrypt/{}", {"batch_input": [{"plaintext": DATA}], "context": DATA}, "each item"),
-        ("encrypt/{}", {"batch_input": [{"plaintext": DATA}] * 1001}, "1 to 1000"),
         ("encrypt/{}", {"plaintext": b64(bytes(LONGEST + 1))}, "more than 655360"),
-        ("encrypt/{}", {"plaintext": [0] * 20_000}, "10000 values"),
     ],
 )
 def test_a_refusal_names_its_cause_and_changes_nothing(node, root, key, path, body, cause):

@@ -2,4 +2,7 @@
 
 mod admin;
 mod direct_invoke;
+mod fixture;
+mod malformed_policies;
 mod member_state;
+mod transit_refusals;
