@@ -1,9 +1,10 @@
 """A change that the cluster did not acknowledge is reported as unknown, not as refused."""
 
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from support.cluster import running
-from support.node import eventually
+from support.node import binary, eventually
 
 UNKNOWN, PATIENCE_SECONDS = 4, 60
 SERVICE = "s3.amazonaws.com"
@@ -43,3 +44,17 @@ def test_commands_say_how_to_get_a_key_that_was_not_shown(tmp_path):
 
         eventually(all_were_unknown, PATIENCE_SECONDS, lambda: str(commands))
         assert any('"errorCode":"Unknown"' in node.output() for node in cluster.nodes)
+
+
+def test_a_rotation_of_the_ca_that_has_begun_is_not_called_refused():
+    with running() as cluster:
+        asked, absent, last = cluster.nodes
+        assert absent.stop() == 0
+        asked.lead()
+        command = [binary(), "cluster", "rotate-authority", "--config", asked.configuration]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as rotation:
+            first_line = rotation.stderr.readline()
+            last.kill()
+            message = rotation.stderr.read()
+        assert "Waiting for" in first_line
+        assert rotation.returncode == UNKNOWN and "has begun" in message, message

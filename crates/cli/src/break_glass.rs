@@ -62,7 +62,12 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
         may_delete: Some(String::new()),
     };
     let done = loop {
-        let answer = client.root_of_trust().break_glass(request.clone()).await.into_message()?;
+        let answer = client
+            .root_of_trust()
+            .break_glass(request.clone())
+            .await
+            .into_message()
+            .map_err(|error| error.of_change("Repeat the command."))?;
         if answer.must_delete.is_empty() {
             break answer;
         }

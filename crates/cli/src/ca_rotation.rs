@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto;
 
 use crate::output::print_line;
@@ -13,13 +13,21 @@ use crate::secret::eprint_line;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After this time, the members that have not switched are named.
 const SLOW_MEMBER_THRESHOLD: Duration = Duration::from_secs(5);
+const ADVICE: &str = "When the cluster serves again, run `keystead cluster rotate-authority`, and give \
+                      connected Regions a new card.";
 
 /// Waits until the members trust only their new CA. With `begin`, starts its replacement first.
 pub async fn await_new_ca(client: &mut AdminClient, region: String, mut begin: bool) -> Result<()> {
     let (mut waiting, mut reported) = ((Instant::now(), Vec::new()), false);
     loop {
         let request = proto::RotateAuthorityRequest { region: region.clone(), begin };
-        let status = client.api().rotate_authority(request).await.into_message()?;
+        let answer = client.api().rotate_authority(request).await.into_message();
+        let status = answer.map_err(|error| match begin {
+            true => error.of_change(ADVICE),
+            false => AdminClientError::OutcomeUnknown(format!(
+                "the replacement of the CA has begun, but the node no longer reports its progress. {ADVICE}"
+            )),
+        })?;
         if status.done {
             print_line("All members have certificates of the new authority, and trust no other.")?;
             if !status.peers.is_empty() {

@@ -183,7 +183,13 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Promote(MemberArguments { node, member }) => {
             let request = proto::PromoteRequest { region, node: member };
-            node.connect().await?.api().promote(request).await.into_message()?;
+            node.connect()
+                .await?
+                .api()
+                .promote(request)
+                .await
+                .into_message()
+                .map_err(|error| error.of_change("Check `keystead cluster status`."))?;
             Ok(())
         }
         ClusterCommand::Remove { target: MemberArguments { node, member }, force } => {
@@ -192,7 +198,13 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::TransferLeader { node, member } => {
             let member = member.unwrap_or_default();
             let request = proto::TransferLeadershipRequest { region, node: member };
-            node.connect().await?.api().transfer_leadership(request).await.into_message()?;
+            node.connect()
+                .await?
+                .api()
+                .transfer_leadership(request)
+                .await
+                .into_message()
+                .map_err(|error| error.of_change("Check `keystead cluster status`."))?;
             Ok(())
         }
         ClusterCommand::Token { node, valid_for, unseal } => {

@@ -42,7 +42,12 @@ pub async fn confirm_time(TimeArguments { region, yes }: TimeArguments) -> Resul
     eprint_line("Expired imported key material and expired audit records will also be deleted.");
     confirm(yes, &format!("Is it really {}?", UnixMillis(clock_ms)))?;
     let request = ConfirmTimeRequest { region: region.region_name(), through_ms };
-    client.api().confirm_time(request).await.into_message()?;
+    client
+        .api()
+        .confirm_time(request)
+        .await
+        .into_message()
+        .map_err(|error| error.of_change("Repeat the command."))?;
     print_line("The time is confirmed.")
 }
 
@@ -60,6 +65,11 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
     eprint_line("Correct the clocks of all members first. All sessions will end.");
     confirm(yes, "Set the cluster clock back to this node's?")?;
     let request = ResetTimeRequest { region: region.region_name() };
-    let done = client.api().reset_time(request).await.into_message()?;
+    let done = client
+        .api()
+        .reset_time(request)
+        .await
+        .into_message()
+        .map_err(|error| error.of_change("Repeat the command."))?;
     print_line(&format!("The cluster clock says {}.", UnixMillis(done.clock_ms)))
 }

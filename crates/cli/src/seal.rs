@@ -309,7 +309,13 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
     };
     let mut client = region.connect().await?;
     let warnings = loop {
-        match client.root_of_trust().remove_seals(request.clone()).await.into_message() {
+        match client
+            .root_of_trust()
+            .remove_seals(request.clone())
+            .await
+            .into_message()
+            .map_err(|error| error.of_change("Check `keystead seal list`."))
+        {
             Ok(answer) if !answer.unproven => break answer.warnings,
             Ok(_) => eprint_line(
                 "Only people could open the root key then. Enter the passphrase of a seal that \

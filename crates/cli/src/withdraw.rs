@@ -11,7 +11,15 @@ use crate::output;
 pub async fn run(json: bool, arguments: AdminKeyArguments) -> Result<()> {
     let AdminKeyArguments { node, region, key_id } = arguments;
     let request = proto::WithdrawKeyRequest { region, key: key_id.clone() };
-    let aliases = node.connect().await?.api().withdraw_key(request).await.into_message()?.aliases;
+    let aliases = node
+        .connect()
+        .await?
+        .api()
+        .withdraw_key(request)
+        .await
+        .into_message()
+        .map_err(|error| error.of_change("Repeat the command."))?
+        .aliases;
     if json {
         return output::print_object(true, &json!({ "DeletedAliases": aliases }));
     }

@@ -50,7 +50,12 @@ pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     }
     confirm(yes, &format!("Fail over from {lost}? Do so in one Region only."))?;
     let request = proto::FailOverRequest { carry_out: true, ..request };
-    let done = client.api().fail_over(request).await.into_message()?;
+    let done = client
+        .api()
+        .fail_over(request)
+        .await
+        .into_message()
+        .map_err(|error| error.of_change("Repeat the command in this Region."))?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
         OutputFormat::Table if promoted == 1 => {

@@ -123,17 +123,22 @@ async fn issue_root_access_key(
     let (account, user) = (account.number(), String::new());
     let (id, secret) = access_key::generate().map_err(internal)?;
     let sealed_secret = region.encrypt_access_key_secret(id.as_str(), &secret).map_err(internal)?;
-    if let Some(access_key_id) = replaced {
+    if let Some(access_key_id) = replaced.clone() {
         let delete = state::DeleteAccessKey { account, user: user.clone(), access_key_id };
         let delete = command::Operation::DeleteAccessKey(delete);
         region.propose_system_checked(delete).await.map_err(change_failed)?;
     }
     let access_key_id = id.to_string();
     let create = state::CreateAccessKey { account, user, access_key_id, sealed_secret };
-    region
-        .propose_system_checked(command::Operation::CreateAccessKey(create))
-        .await
-        .map_err(change_failed)?;
+    region.propose_system_checked(command::Operation::CreateAccessKey(create)).await.map_err(
+        |error| match replaced {
+            Some(deleted) => Status::unknown(format!(
+                "the access key {deleted} is deleted, but its replacement is not confirmed. Repeat \
+                 the command when the cluster accepts changes again"
+            )),
+            None => change_failed(error),
+        },
+    )?;
     let (access_key_id, secret_access_key) = (id.to_string(), secret.to_string());
     Ok(proto::BreakGlassResponse { access_key_id, secret_access_key, must_delete: String::new() })
 }

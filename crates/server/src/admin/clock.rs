@@ -50,7 +50,12 @@ pub(super) async fn reset(region: &RegionServer) -> Result<ResetTimeResponse, St
     let reset = Operation::ResetTime(ResetTime { to_ms: clock::now().0 });
     region.propose_system_checked(reset).await.map_err(change_failed)?;
     // The next command shows what the clocks of the majority say.
-    region.propose_system_checked(Operation::Tick(Tick {})).await.map_err(change_failed)?;
+    region.propose_system_checked(Operation::Tick(Tick {})).await.map_err(|_| {
+        Status::unknown(
+            "the cluster clock was reset and all sessions have ended, but a majority has not \
+             confirmed the new time. Check it with `keystead status`",
+        )
+    })?;
     let clock = region.view().clock();
     if clock > clock::now().plus(MAX_AHEAD_MS) {
         return Err(failed_precondition(format!(
