@@ -4,7 +4,7 @@ import re
 import tomllib
 
 import pytest
-from support.node import ROOT, serving
+from support.node import ROOT, features, serving
 from support.security import report
 
 SETTINGS = ["require_token_proof", "require_publish_permission"]
@@ -28,6 +28,11 @@ def test_the_start_the_check_and_the_report_warn(tmp_path, on):
         for text in (warnings, checked.stderr, server.run("report").stdout):
             assert re.findall(r"security\.\w+", text) == off
         assert [each["Setting"] for each in report(server)["UnsafeSettings"]] == off
+
+
+def test_a_development_build_warns_that_it_is_one(tmp_path):
+    with serving(tmp_path, {}) as server:
+        assert bool(server.logged("this development build")) == ("test-clock" in features())
 
 
 @pytest.mark.parametrize("path", SHIPPED)

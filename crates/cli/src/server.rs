@@ -60,6 +60,9 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
         (ShutdownSignals::watch()?, ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
     let config = arguments.load_and_apply()?;
+    if keystead_test_hooks::ENABLED {
+        tracing::warn!("this development build has hooks for tests; use a package in production");
+    }
     let sealed =
         keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();

@@ -103,7 +103,8 @@ class Namespace:
         return self.attempt(f"kubectl logs {pod} --container keystead").stdout
 
     def alarms(self):
-        return [line for pod in PODS for line in ALARM.findall(self.logs(pod))]
+        lines = [line for pod in PODS for line in ALARM.findall(self.logs(pod))]
+        return [line for line in lines if "this development build" not in line]
 
     def issue_certificate(self):
         names = [f"{service}.{self.name}.svc" for service in ("keystead", "s3")]
