@@ -217,7 +217,7 @@ run_pytest() {
   venv="$(python_venv "${REQUIREMENTS:-$ROOT/tests/requirements.txt}")"
   build_tested
   use_sample
-  env --chdir="$ROOT/tests" "$venv/bin/python" -m pytest "$@"
+  env --chdir="$ROOT/tests" "$venv/bin/python" "$ROOT/scripts/lib/reaper.py" "$venv/bin/python" -m pytest "$@"
 }
 
 # The tests that need no cluster, and their neighbours in the same folders. Long checks repeat them with other builds.

@@ -12,11 +12,14 @@ import sys
 import tempfile
 
 import pytest
+from support.plugins.hangs import limit_seconds
 from support.plugins.queue import ProcessorClock, entry_of
 from support.plugins.skips import is_late, reason_for_skip
 
 # By the id of a test, the reports that the second pytest has made and this one has yet to log.
 REPORTS = {}
+# A script with all its tests may take this many times as long as one test.
+LIMITS_PER_SCRIPT = 4
 
 
 def pytest_addoption(parser):
@@ -92,10 +95,12 @@ def run_second_pytest(config, script, entry, items):
         (folder / "ids").write_text(json.dumps([item.nodeid for item in items]))
         (folder / "reports").touch()
         options = ["--full", "--long", f"--exchange={name}", f"--deadline={config.option.deadline}"]
+        seconds = LIMITS_PER_SCRIPT * limit_seconds()
+        limited = ["timeout", "--foreground", "--verbose", "--kill-after=30", str(seconds), script]
         # A server that outlives the script would keep a pipe open, so the output goes to a file.
         with (folder / "output").open("w") as output:
             status = subprocess.call(
-                [script, sys.executable, "-m", "pytest", *options, config.rootpath / entry],
+                [*limited, sys.executable, "-m", "pytest", *options, config.rootpath / entry],
                 cwd=config.rootpath,
                 env=environment,
                 stdin=subprocess.DEVNULL,
@@ -127,5 +132,5 @@ def report_of_script(item, script, status, printed):
     if reason := reason_for_skip(status, printed):
         outcome, text = "skipped", (str(script), 0, reason)
     else:
-        outcome, text = "failed", f"{script} ended with status {status}:\n{printed[-3000:]}"
+        outcome, text = "failed", f"{script} ended with status {status}:\n{printed[-10000:]}"
     return pytest.TestReport(item.nodeid, item.location, {}, outcome, text, "call")
