@@ -14,6 +14,8 @@ for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,KMIP_CASES} CARGO_TARGET_DIR RO
   [ -z "${!name:-}" ] || export "$name=$(realpath -ms "${!name}")"
 done
 unset name
+# crates/rocksdb-library links statically in any case. librocksdb-sys would look for the file before it is compiled.
+[ -n "${ROCKSDB_LIB_DIR:-}" ] || unset ROCKSDB_LIB_DIR ROCKSDB_STATIC
 # As in .cargo/config.toml, which Cargo reads only if it is started in the checkout.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 
@@ -203,10 +205,25 @@ fetch_python_source() {
   tar -xzf "$archive" -C "$4" --strip-components=1
 }
 
+# ignore_client_settings: keeps the user's profiles, tokens and proxy from the clients of the tests' nodes.
+ignore_client_settings() {
+  local name exceptions="${no_proxy:-${NO_PROXY:-}}"
+  for name in "${!AWS_@}" "${!VAULT_@}" "${!BAO_@}"; do
+    # These are for the build of AWS-LC.
+    [[ "$name" == AWS_LC_* ]] || unset "$name"
+  done
+  export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true
+  # Downloads still need the proxy.
+  if [[ -n "${http_proxy-}${https_proxy-}${all_proxy-}${HTTP_PROXY-}${HTTPS_PROXY-}${ALL_PROXY-}" && "$exceptions" != '*' ]]; then
+    export {no_proxy,NO_PROXY}="${exceptions:+$exceptions,}localhost,127.0.0.1,::1"
+  fi
+}
+
 # run_python MODULE ARGUMENT...: runs a module of tests/ or bench/ in the Python environment of the tests.
 run_python() {
   local venv
   venv="$(python_venv "$ROOT/tests/requirements.txt")"
+  ignore_client_settings
   PATH="$venv/bin:$PATH" PYTHONPATH="$ROOT/tests:$ROOT/bench:$ROOT/scripts" python -P -m "$@"
 }
 
@@ -217,6 +234,7 @@ run_pytest() {
   venv="$(python_venv "${REQUIREMENTS:-$ROOT/tests/requirements.txt}")"
   build_tested
   use_sample
+  ignore_client_settings
   env --chdir="$ROOT/tests" "$venv/bin/python" "$ROOT/scripts/lib/reaper.py" "$venv/bin/python" -m pytest "$@"
 }
 

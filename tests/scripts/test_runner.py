@@ -12,6 +12,14 @@ import pathlib, pytest
 def test_core(): pathlib.Path("core.ran").touch(exist_ok=False)
 def test_extra(): pathlib.Path("extra.ran").touch(exist_ok=False)
 """
+CLIENT = """
+import boto3
+from botocore.utils import get_environ_proxies as proxies
+def test_it():
+    assert boto3.Session().region_name is None
+    assert not proxies("http://127.0.0.1") and not proxies("http://own.invalid")
+    assert proxies("http://downloads.invalid")
+"""
 
 
 @pytest.fixture
@@ -195,3 +203,25 @@ def test_a_release_that_cannot_be_built(clone, version, error):
     done = clone.run("scripts/build-release", version)
     assert done.returncode == 1
     assert error in done.stdout
+
+
+def test_rocksdb_static_needs_a_folder(clone):
+    clone.cargo('echo "static: ${ROCKSDB_STATIC-unset}"')
+    for folder, seen in ("", "unset"), ("prebuilt", "1"):
+        done = clone.run("scripts/test", "rust", ROCKSDB_STATIC="1", ROCKSDB_LIB_DIR=folder)
+        assert f"static: {seen}" in done.stdout
+
+
+def test_built_programs_need_no_compiler(clone):
+    clone.lacks("g++")
+    done = clone.run("scripts/test", "test_two.py", KEYSTEAD_BIN="a", KEYSTEAD_HARNESS="b")
+    assert done.returncode == 0, done.stdout
+
+
+def test_clients_get_neither_the_profile_nor_the_proxy_of_the_user(clone):
+    clone.write("config", "[default]\nregion = mars")
+    clone.write("tests/test_client.py", CLIENT)
+    aws = {"AWS_PROFILE": "gone", "AWS_CONFIG_FILE": str(clone.root / "config")}
+    proxy = {"http_proxy": "http://proxy.invalid", "NO_PROXY": "own.invalid"}
+    done = clone.run("scripts/test", "test_client.py", **aws, **proxy)
+    assert done.returncode == 0, done.stdout
