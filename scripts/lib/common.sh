@@ -44,6 +44,7 @@ skip() {
 . "$ROOT/scripts/lib/system.sh"
 . "$ROOT/scripts/lib/toolchain.sh"
 . "$ROOT/scripts/lib/sample.sh"
+. "$ROOT/scripts/lib/selection.sh"
 choose_toolchain
 
 # cargo_in FOLDER ARGUMENT...: Cargo reads .cargo/config.toml only if it is started in the checkout.

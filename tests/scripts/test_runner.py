@@ -225,3 +225,29 @@ def test_clients_get_neither_the_profile_nor_the_proxy_of_the_user(clone):
     proxy = {"http_proxy": "http://proxy.invalid", "NO_PROXY": "own.invalid"}
     done = clone.run("scripts/test", "test_client.py", **aws, **proxy)
     assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "cluster test_one.py",
+        "cluster -x tests/cluster/test_one.py::test_it",
+        "conformance cluster --ignore cluster/test_other.py",
+    ],
+)
+def test_a_path_narrows_a_long_check(clone, words):
+    clone.write("tests/cluster/test_one.py", "def test_it(): pass")
+    clone.write("tests/cluster/test_other.py", "def test_it(): assert False")
+    for folder in "recovery", "regions", "seals", "upgrades":
+        (clone.root / "tests" / folder).mkdir()
+    done = clone.run("scripts/long", *words.split(), "-n0")
+    assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout
+
+
+@pytest.mark.parametrize(
+    "word, advice",
+    [("quick", "instead: scripts/test api"), ("conformance/test_two.py", "name: test_two.py")],
+)
+def test_a_former_name_leads_to_the_present_one(clone, word, advice):
+    done = clone.run("scripts/test", word)
+    assert done.returncode == 1 and advice in done.stdout
