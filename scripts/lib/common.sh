@@ -47,8 +47,25 @@ skip() {
 . "$ROOT/scripts/lib/selection.sh"
 choose_toolchain
 
+# forget_other_checkouts FOLDER: removes what another checkout has compiled into the target directory. Cargo compares
+# only the times of files, and would take those crates for the ones in FOLDER.
+forget_other_checkouts() {
+  local marker="$CARGO_TARGET_DIR/checkout"
+  if [ -e "$marker" ] && [ "$(<"$marker")" != "$1" ]; then
+    rm -rf "$CARGO_TARGET_DIR"/{,*-linux-gnu/}*/.fingerprint/keystead*
+  fi
+  mkdir -p "$CARGO_TARGET_DIR"
+  printf '%s\n' "$1" >"$marker"
+}
+
 # cargo_in FOLDER ARGUMENT...: Cargo reads .cargo/config.toml only if it is started in the checkout.
-cargo_in() { env --chdir="$1" cargo "${@:2}"; }
+cargo_in() {
+  # The linker would report a wrong folder only after the whole build.
+  [[ -z "${ROCKSDB_LIB_DIR:-}" || -e "$ROCKSDB_LIB_DIR/librocksdb.a" || -e "$ROCKSDB_LIB_DIR/librocksdb.so" ]] ||
+    fail "ROCKSDB_LIB_DIR is '$ROCKSDB_LIB_DIR', which has neither librocksdb.a nor librocksdb.so"
+  [ "$CARGO_TARGET_DIR" = "$1/target" ] || forget_other_checkouts "$1"
+  env --chdir="$1" cargo "${@:2}"
+}
 
 # build_tested: builds the program and the checks, and exports KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both
 # name some that are built.
@@ -81,6 +98,11 @@ build_for_use() {
   say "building; that takes 5 to 15 minutes the first time"
   # The default features only add AWS's SDK, which a first try does not need.
   cargo_in "$ROOT" build --bin keystead --no-default-features
+  # The README of 0.5.0 put this folder on the path.
+  if [ "$CARGO_TARGET_DIR" = "$ROOT/target" ]; then
+    mkdir -p "$CACHE/target/debug"
+    ln -sfn "$(binary)" "$CACHE/target/debug/keystead"
+  fi
 }
 
 # harness: the path of the program with the checks.

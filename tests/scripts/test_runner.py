@@ -251,3 +251,25 @@ def test_a_path_narrows_a_long_check(clone, words):
 def test_a_former_name_leads_to_the_present_one(clone, word, advice):
     done = clone.run("scripts/test", word)
     assert done.returncode == 1 and advice in done.stdout
+
+
+def run_real_cargo(clone, **variables):
+    shutil.copy(ROOT / "scripts/lib/common.sh", clone.root / "scripts/lib")
+    clone.script("scripts/try", 'cargo_in "$ROOT" --version')
+    return clone.run("scripts/try", **variables)
+
+
+def test_the_crates_of_another_checkout_are_compiled_again(clone, tmp_path):
+    target = tmp_path / "shared-target"
+    (compiled := target / "debug/.fingerprint/keystead-kms-0").mkdir(parents=True)
+    for _ in range(2):
+        run_real_cargo(clone, CARGO_TARGET_DIR=str(target))
+        assert compiled.exists()
+    (target / "checkout").write_text("/another/checkout\n")
+    run_real_cargo(clone, CARGO_TARGET_DIR=str(target))
+    assert not compiled.exists()
+
+
+def test_a_folder_without_rocksdb_is_refused_before_the_build(clone, tmp_path):
+    done = run_real_cargo(clone, ROCKSDB_LIB_DIR=str(tmp_path))
+    assert done.returncode == 1 and "neither librocksdb.a" in done.stdout
