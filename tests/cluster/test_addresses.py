@@ -53,7 +53,7 @@ def named(tmp_path):
     program.write_text(
         "#!/bin/sh\n"
         f"exec unshare --mount sh -c 'mount --bind {hosts} /etc/hosts && "
-        f'exec {binary()} "$@"\' keystead "$@"\n'
+        f'exec "{binary()}" "$@"\' keystead "$@"\n'
     )
     program.chmod(0o755)
     done = subprocess.run([program, "--version"], capture_output=True, check=False)

@@ -84,7 +84,7 @@ class TestToken:
                 return "yes"
 
             # Who was to get the next root key is not who is there now.
-            command = f"{binary()} root rotate --config {host.configuration}"
+            command = f"'{binary()}' root rotate --config {host.configuration}"
             operator = Typist(command, tmp_path, clean_environment(**host.environment))
             assert operator.answer([another_comes]) == 1, operator.said
             assert "the members have changed" in operator.said
@@ -201,7 +201,7 @@ def test_nobody_is_asked_for_a_secret_that_is_not_needed(cluster, newcomer, tmp_
             (cluster.nodes[0], "the node is not sealed"),
             (newcomer, "while it waits to join a cluster"),
         ):
-            command = f"{binary()} unseal --config {node.configuration}"
+            command = f"'{binary()}' unseal --config {node.configuration}"
             person = Typist(command, tmp_path, clean_environment(**node.environment))
             assert person.answer([]) == 1
             assert told in " ".join(person.said.split())

@@ -69,7 +69,7 @@ def machines():
             machine.start([str(ROOT), str(PROGRAM.parent)])
         for machine in new:
             machine.write("/etc/hosts", hosts)
-            machine.run(f"ln -sf {PROGRAM} /usr/local/bin/keystead")
+            machine.run(f"ln -sf '{PROGRAM}' /usr/local/bin/keystead")
         return new
 
     yield make

@@ -18,10 +18,10 @@ PCI_DSS = "docs/audit/pci-dss.md"
 S3 = "aws --endpoint-url https://s3.example --region eu-central-1 --ca-bundle ca.pem s3"
 # What a package does. The service's user may be unable to enter the directory of the build.
 PACKAGE = f"""
-    PATH=$PATH:/usr/sbin sh {ROOT}/deploy/packages/before-install
-    cp {ROOT}/deploy/packages/keystead.toml /etc/keystead/
+    PATH=$PATH:/usr/sbin sh '{ROOT}'/deploy/packages/before-install
+    cp '{ROOT}'/deploy/packages/keystead.toml /etc/keystead/
     rm /usr/local/bin/keystead && touch /usr/local/bin/keystead
-    mount --bind {PROGRAM} /usr/local/bin/keystead
+    mount --bind '{PROGRAM}' /usr/local/bin/keystead
     echo KEYSTEAD_AUDIT_DELIVER_EVERY=1s >/etc/default/keystead
     sudo() {{ "$@"; }}
 """

@@ -258,7 +258,7 @@ def test_shares_that_went_nowhere_do_not_count(alone):
 
 def test_shares_are_entered_before_they_count(alone, tmp_path):
     before = seals(alone)
-    command = f"{binary()} seal add --shares 2/3 --config {alone.configuration}"
+    command = f"'{binary()}' seal add --shares 2/3 --config {alone.configuration}"
     person = Typist(command, tmp_path, clean_environment())
 
     def share(number):
@@ -276,7 +276,7 @@ def test_shares_are_entered_before_they_count(alone, tmp_path):
 def test_who_makes_a_cluster_enters_its_shares_first(tmp_path):
     with unformed(size=1) as cluster:
         [node] = cluster.nodes
-        command = f"{binary()} cluster init --account {ACCOUNT} --shares 2/3 --config {node.configuration}"
+        command = f"'{binary()}' cluster init --account {ACCOUNT} --shares 2/3 --config {node.configuration}"
         person = Typist(command, tmp_path, clean_environment())
 
         def share(number):
@@ -295,7 +295,7 @@ def test_seals_that_only_people_open_are_proven_before_the_last_other_one_goes(t
         node.start()
         [automatic] = seals(node)
         _, shares = add(node, "--shares", "2/3")
-        command = f"{binary()} seal remove {automatic} --config {node.configuration}"
+        command = f"'{binary()}' seal remove {automatic} --config {node.configuration}"
         person = Typist(command, tmp_path, clean_environment())
         assert person.answer([""]) == 1
         assert "nothing was changed" in person.said and automatic in seals(node)

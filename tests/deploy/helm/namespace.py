@@ -144,7 +144,7 @@ class Namespace:
         """Returns the path of a released chart, and loads its image."""
         program, version = release.program(), release.version
         self.kubernetes.load(version, lambda folder: images.keystead(program, version, folder))
-        archive = f"git -c safe.directory='*' -C {ROOT} archive {release.commit} deploy"
+        archive = f"git -c safe.directory='*' -C '{ROOT}' archive {release.commit} deploy"
         self.sh(f"mkdir released; {archive} | tar -x -C released")
         return f"released/{CHART}"
 
