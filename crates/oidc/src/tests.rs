@@ -158,6 +158,8 @@ fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
     ] {
         assert_eq!(judged_by(name, member), Some(TokenError::UnknownKey), "{name}");
     }
+    let most = json!({ "keys": vec![signer.jwk(); 100] }).to_string();
+    assert_eq!(KeySet::parse(most.as_bytes()).map(|set| set.len()), Some(100));
     let many = vec![signer.jwk(); 101];
     assert!(KeySet::parse(json!({ "keys": many }).to_string().as_bytes()).is_none());
     for text in ["", "{}", "[]", r#"{"keys":{}}"#, r#"{"keys":[],"keys":[]}"#] {

@@ -144,3 +144,18 @@ fn a_plain_copy_does_not_vouch_for_an_altered_packed_file() {
     fs::write(packed, zstd::encode_all(record(7).as_bytes(), 1).unwrap()).unwrap();
     assert_eq!(trail.findings().len(), 1);
 }
+
+#[test]
+fn an_emptied_file_is_a_gap_at_every_time() {
+    let mut trail = Trail::new();
+    let store = trail.open();
+    append(&store, LogName::Requests, 0..200);
+    trail.anchor(&store, true);
+    drop(store);
+    fs::write(&trail.files(".jsonl")[0], "").unwrap();
+
+    let store = trail.open();
+    maintain(&store, START);
+    let times = Vec::from_iter(store.holdings().gaps.iter().map(|gap| (gap.since, gap.until)));
+    assert_eq!(times, [(0, u64::MAX)]);
+}

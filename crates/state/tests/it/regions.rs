@@ -322,6 +322,22 @@ fn duplicate_and_out_of_order_messages_change_nothing() {
 }
 
 #[test]
+fn another_message_under_the_last_number_does_not_hide_a_rollback() {
+    let mut regions = TwoRegions::replicated();
+    regions.region_a.run(rotate(KEY, 10));
+    let stream =
+        regions.region_a.view.region_stream(&region(REGION_B)).unwrap().outgoing_stream_id.to_vec();
+    let (first, messages) = outbox_messages(&regions.region_a.view, REGION_B);
+    let mut batch = proto::ReceiveMessages { region: REGION_A.into(), stream, first, messages };
+    regions.region_b.run(Operation::ReceiveMessages(batch.clone()));
+    let before = regions.region_b.rows();
+
+    batch.messages.last_mut().unwrap().tag ^= 1;
+    regions.region_b.run(Operation::ReceiveMessages(batch));
+    assert_eq!(regions.region_b.rows(), before);
+}
+
+#[test]
 fn changes_with_the_wrong_related_keys_secret_are_ignored() {
     let mut regions = TwoRegions::replicated();
     let mut shared = regions.key_in_a().shared_properties().unwrap();
