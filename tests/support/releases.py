@@ -58,7 +58,7 @@ class Release:
 
 
 # The oldest first; scripts/build-release reads these lines.
-# The program of 0.2.0 says that it is 0.1.0, and those of 0.3.0 and 0.4.0 add "-dev".
+# The program of 0.2.0 says that it is 0.1.0, and those from 0.3.0 on add "-dev".
 RELEASES = [
     Release(
         version="0.1.0",
@@ -88,7 +88,14 @@ RELEASES = [
         file="keystead-0.4.0.xz",
         sha256="9445fff6e48c231eb16391531858fbbc52686dd8f81f047d3cec8cec3b57aaad",
     ),
+    Release(
+        version="0.5.0",
+        commit="7e81e49",
+        cluster_version=12,
+        file="keystead-0.5.0.xz",
+        sha256="8950cbee45a91d1c8ceb1cc29a5ae5b4c9f2de5bb51f6bb6b5998a6fc8cff916",
+    ),
 ]
-FIRST, SECOND, THIRD = RELEASES[:3]
+FIRST, SECOND, THIRD, FOURTH, FIFTH = RELEASES[:5]
 LAST = RELEASES[-1]
 WITH_SIGNED_TRAIL = RELEASES[2:]
