@@ -7,7 +7,7 @@ from support.expect import refused
 from support.node import eventually
 from support.people import new_user
 from support.policies import allow, deny
-from support.releases import RELEASES
+from support.releases import FOURTH
 from support.reviewing import reviewed
 from support.sealing import unformed
 from support.sessions import assume, keys_of, new_role
@@ -176,10 +176,9 @@ def test_a_node_that_stops_reports_its_uses(cluster, key):
 
 @pytest.mark.slow
 def test_a_member_of_an_earlier_release_is_a_gap_and_its_counts_are_used():
-    [release] = [one for one in RELEASES if one.version == "0.4.0"]
     with unformed() as cluster:
         for node in cluster.nodes:
-            node.program = release.program()
+            node.program = FOURTH.program()
         upgraded, old, _ = cluster.form().nodes
         upgraded.program = None
         upgraded.restart()

@@ -9,7 +9,7 @@ from support import sealing
 from support.cluster import running
 from support.node import eventually
 from support.protos import generated  # noqa: F401
-from support.releases import LAST
+from support.releases import FOURTH
 from support.remote_operators import Operator, admin_methods, new_request, records
 
 # Written from the manual's table, and not from the program's.
@@ -64,9 +64,9 @@ def test_a_reader_is_refused_every_call_that_does_more_than_read(cluster):
 
 
 @pytest.mark.release
-def test_the_last_release_does_not_take_a_reader_for_an_operator():
+def test_a_release_without_readers_does_not_take_a_reader_for_an_operator():
     with sealing.unformed(size=1) as cluster:
-        cluster.nodes[0].program = LAST.program()
+        cluster.nodes[0].program = FOURTH.program()
         [node] = cluster.form().nodes
         for is_reader in (False, True):
             identity = Operator(cluster, "carol", is_reader).identity

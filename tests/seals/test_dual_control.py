@@ -8,7 +8,7 @@ from support import sealing
 from support.cluster import running
 from support.node import ACCOUNT, EXPORT, eventually
 from support.policies import policy, text_of
-from support.releases import LAST
+from support.releases import CLUSTER_VERSION, FOURTH
 from support.remote_operators import Operator, records
 
 NAMES = ("alice", "bob", "carol")
@@ -180,12 +180,18 @@ def test_a_rotation_shows_each_new_share_only_to_its_holder(team):
     team.alice.done("cluster", "token")
 
 
+def await_upgrade(node):
+    eventually(
+        lambda: node.status()["ClusterVersion"] == CLUSTER_VERSION, 60, node.cluster.describe
+    )
+
+
 @pytest.mark.release
 def test_it_stays_off_while_a_member_is_away_or_of_an_earlier_release():
     with sealing.unformed() as cluster:
         old = cluster.nodes[2]
         for node in cluster.nodes:
-            node.program = LAST.program()
+            node.program = FOURTH.program()
         cluster.form()
         for node in cluster.nodes[:2]:
             node.program = None
@@ -195,21 +201,21 @@ def test_it_stays_off_while_a_member_is_away_or_of_an_earlier_release():
         assert "upgrade all members" in team.alice.refusal("dual-control", "on")
         old.program = None
         old.restart()
-        eventually(lambda: old.polled_status().cluster_version == 12, 60, cluster.describe)
+        await_upgrade(old)
         assert old.stop() == 0
         cluster.settle()
         assert f"{old.name} does not answer" in team.alice.refusal("dual-control", "on")
         cluster.start()
         team.approved("dual-control", "on")
         assert old.stop() == 0
-        old.program = LAST.program()
+        old.program = FOURTH.program()
         old.launch()
         assert old.process.wait(60) != 0
         cluster.nodes.remove(old)
 
 
 @pytest.mark.parametrize(
-    "program", [None, pytest.param(LAST, marks=pytest.mark.release)], ids=["current", "released"]
+    "program", [None, pytest.param(FOURTH, marks=pytest.mark.release)], ids=["current", "released"]
 )
 def test_a_certificate_from_a_former_member_admits_nobody(program):
     """The member is down when it is removed, so it never learns of that or of dual control."""
@@ -223,7 +229,7 @@ def test_a_certificate_from_a_former_member_admits_nobody(program):
         for node in cluster.nodes if program else []:
             node.program = None
             node.restart()
-        eventually(lambda: cluster.nodes[0].polled_status().cluster_version == 12, 60, cluster.describe)
+        await_upgrade(cluster.nodes[0])
         team = Team(cluster.settle())
         assert "trust no other" in team.approved("dual-control", "on")
         former.launch()

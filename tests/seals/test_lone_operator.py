@@ -19,7 +19,7 @@ from support import sealing
 from support.node import ACCOUNT
 from support.policies import policy, statement, text_of
 from support.protos import generated  # noqa: F401
-from support.releases import LAST
+from support.releases import FOURTH
 from support.remote_operators import REQUEST_ID, Operator, admin_methods, new_request
 
 SEQUENCES = int(os.environ.get("KEYSTEAD_SEQUENCES", "60"))
@@ -237,7 +237,7 @@ def test_no_sequence_gives_one_operator_an_account_a_seal_or_a_member():
 
 @pytest.mark.release
 @pytest.mark.usefixtures("generated")
-def test_the_judge_finds_the_ways_of_the_last_release():
-    gains, _ = gains_of_one_operator(LAST.program(), 1)
+def test_the_judge_finds_the_ways_of_a_release_without_dual_control():
+    gains, _ = gains_of_one_operator(FOURTH.program(), 1)
     assert gains >= {"seals", "a credential", "the certificate of a member", "a backup"}, gains
     print(sorted(gains))

@@ -7,13 +7,12 @@ from support.audit_trail import development_node
 from support.node import ACCOUNT, binary, eventually
 from support.people import new_user
 from support.policies import allow
-from support.releases import RELEASES
+from support.releases import FOURTH
 from support.sealing import unformed
 
 
 @pytest.mark.release
 def test_only_a_copy_from_before_the_upgrade_needs_no_proof(tmp_path):
-    [release] = [one for one in RELEASES if one.version == "0.4.0"]
     with development_node("--ephemeral") as source, unformed(size=1) as cluster:
         profiles = tmp_path / "credentials"
         text = "[old]\naws_access_key_id = {}\naws_secret_access_key = {}\n"
@@ -30,10 +29,10 @@ def test_only_a_copy_from_before_the_upgrade_needs_no_proof(tmp_path):
             done = migrate(binary())
             assert done.returncode == 0 and "somebody else's" in done.stderr, done
 
-        node.program = release.program()
+        node.program = FOURTH.program()
         cluster.form()
         source.client().create_key()
-        assert migrate(release.program()).returncode == 0
+        assert migrate(FOURTH.program()).returncode == 0
         assert_kept()
 
         node.program = None
