@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 # That of the program under test.
-CLUSTER_VERSION = 12
+CLUSTER_VERSION = 13
 CACHE = pathlib.Path(os.environ.get("KEYSTEAD_CACHE", "~/.cache/keystead")).expanduser()
 
 
@@ -99,3 +99,5 @@ RELEASES = [
 FIRST, SECOND, THIRD, FOURTH, FIFTH = RELEASES[:5]
 LAST = RELEASES[-1]
 WITH_SIGNED_TRAIL = RELEASES[2:]
+# These also have Tang, stored tokens, declared mounts and dual control.
+WITH_STORED_KEYS = RELEASES[4:]

@@ -1,36 +1,33 @@
-"""The Tang gateway beside a node of the last release, which ignores its header."""
+"""The Tang gateway beside the nodes of releases."""
 
-import base64
-import json
-import subprocess
+import contextlib
 
 import pytest
-import urllib3
-from support import ports
-from support.audit_trail import keystead, output, started
-from support.node import Server, binary, eventually
-from support.releases import RELEASES
+from protocols.tang.tang_site import enrol, gateway_of
+from support.audit_trail import started
+from support.node import Server
+from support.releases import FOURTH, WITH_STORED_KEYS
+
+pytestmark = pytest.mark.release
 
 
-@pytest.mark.release
+@contextlib.contextmanager
+def machine_at(release, folder):
+    server = Server(folder)
+    server.program = release.program()
+    with started(server.initialise()), gateway_of([server], folder) as gateway:
+        gateway.await_log("has reached")
+        yield enrol(server, gateway, "web1")
+
+
 def test_the_answer_of_an_old_node_reaches_no_client(tmp_path):
-    server = Server(tmp_path)
-    server.program = RELEASES[-1].program()
-    with started(server.initialise()):
-        output(keystead("tang", "enrol", "web1", "--url=http://a", env=server.shell()))
-        shown = output(keystead("tang", "show", "web1", "--output=json", env=server.shell()))
-        url = f"http://127.0.0.1:{ports.take(1)[0]}"
-        command = [binary(), "tang", "serve", f"--listen={url.removeprefix('http://')}"]
-        with (
-            (log := tmp_path / "gateway.log").open("w") as file,
-            subprocess.Popen(command, env=server.shell(), stdout=file, stderr=file) as gateway,
-        ):
-            try:
-                eventually(lambda: "has reached" in log.read_text(), 60, log.read_text)
-                payload = urllib3.request("GET", f"{url}/web1/adv", timeout=60).json()["payload"]
-                point = json.loads(base64.urlsafe_b64decode(payload + "=="))["keys"][0]
-                path = f"/web1/rec/{json.loads(shown)['Keys'][0]['Thumbprint']}"
-                assert urllib3.request("POST", url + path, json=point, timeout=60).status == 503
-                eventually(lambda: "too old for Tang" in log.read_text(), 60, log.read_text)
-            finally:
-                gateway.kill()
+    """Release 0.4.0 ignores the gateway's header."""
+    with machine_at(FOURTH, tmp_path) as machine:
+        assert machine.unlock(point=machine.server.advertised()) == 503
+        machine.server.await_log("too old for Tang")
+
+
+@pytest.mark.parametrize("release", WITH_STORED_KEYS, ids=str)
+def test_a_node_of_a_later_release_unlocks(tmp_path, release):
+    with machine_at(release, tmp_path) as machine:
+        assert machine.unlock() == 200

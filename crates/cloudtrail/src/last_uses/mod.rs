@@ -14,7 +14,7 @@ use keystead_audit_store::{Gap, LogName, Store};
 use keystead_raft::MemberStatus;
 use keystead_region::use_source::{UseGap, UseGaps, UseSource, UsesOf};
 use keystead_region::uses::IdentityUseTracker;
-use keystead_state::{CLUSTER_VERSION, TRAILS_VERSION, View};
+use keystead_state::{TRAILS_VERSION, View};
 use keystead_types::UnixMillis;
 use tokio::time::{Instant, timeout};
 
@@ -31,6 +31,8 @@ use crate::usage::{has_reported_all, join_batches};
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a timeout, a member is not asked for this long, so that it does not delay every request.
 const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(5);
+/// From this cluster version, every member answers [`Question::LastUses`].
+const LAST_USES_VERSION: u32 = 12;
 /// Asks the counters only how far they have read. No key has this name, and it sorts after all keys.
 const NO_KEY: &str = "~";
 
@@ -100,7 +102,7 @@ impl CloudTrail {
         if last_timeout.is_some_and(|time| time.elapsed() < PAUSE_AFTER_TIMEOUT) {
             return Err(NO_ANSWER.to_owned());
         }
-        let is_upgrading = self.region.view().cluster_version() < CLUSTER_VERSION;
+        let is_upgrading = self.region.view().cluster_version() < LAST_USES_VERSION;
         // The cause can name an address, and callers without rights on the trail see the gap.
         match timeout(MEMBER_TIMEOUT, asking).await {
             Ok(Ok(answer)) => Ok(answer),
