@@ -108,8 +108,8 @@ fn read_batch<O: ItemOperation>(
     request: &mut Fields,
 ) -> Result<Batch<O::Item>, Fault> {
     // Vault ignores these beside a batch, and so binds less than the sender may think.
-    let parameters::Binding { context, associated_data, nonce, iv } = request.take();
-    for field in [context, associated_data, nonce, iv] {
+    let parameters::Binding { context, associated_data, nonce } = request.take();
+    for field in [context, associated_data, nonce] {
         if field.is_repeated_in_all(&items) {
             field.ignore("each item has the same value");
         } else {

@@ -36,9 +36,8 @@ impl Binding {
 
     /// Leaves `check_names` to the caller, because Vault's own ciphertexts do not need it.
     pub fn read_for_decryption(given: parameters::Binding) -> Result<Self, Fault> {
-        let parameters::Binding { context, associated_data, nonce, iv } = given;
+        let parameters::Binding { context, associated_data, nonce } = given;
         nonce.refuse(NEVER_CONVERGENT)?;
-        iv.refuse(NEVER_CONVERGENT)?;
         Ok(Self {
             context: context.bytes()?.unwrap_or_default(),
             associated_data: associated_data.bytes()?.unwrap_or_default(),

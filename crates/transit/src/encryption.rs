@@ -83,7 +83,8 @@ impl<'a> Encrypt<'a> {
 impl Options {
     fn read(given: parameters::EncryptionOptions) -> Result<Self, Fault> {
         given.convergent_encryption.refuse(NEVER_CONVERGENT)?;
-        Ok(Self { version: given.key_version.number()?, key_type: given.r#type.word()? })
+        let key_type = given.r#type.or_from_query().word()?;
+        Ok(Self { version: given.key_version.number()?, key_type })
     }
 
     fn or(self, batch: &Self) -> Self {

@@ -28,6 +28,9 @@ const DEFAULTS: [(&str, &str); 9] = [
     ("source", "platform"),
     ("type", "aes256-gcm96"),
 ];
+/// Vault ignores the query of a POST. To ignore these there cannot mislead the sender, because the
+/// reply shows the version, the lifetime or the status that it got.
+const IGNORED_IN_QUERY: [&str; 3] = ["increment", "key_version", "partial_failure_response_code"];
 
 /// A struct of `parameters.rs`.
 pub(crate) trait Group {
@@ -42,6 +45,8 @@ pub(crate) struct Fields {
     misplaced: Map<String, Value>,
     /// The unknown names in the items of a batch.
     unknown_in_items: BTreeSet<String>,
+    /// The warnings about known parameters that have no effect.
+    warnings: Vec<String>,
 }
 
 impl Fields {
@@ -63,7 +68,8 @@ impl Fields {
             }
             let earlier = values.insert(name.to_string(), Value::from(&*value));
             if earlier.is_some_and(|earlier| earlier != *value) {
-                return Err(repeated(&name));
+                // No parameter takes such a list, so a route refuses it unless the name is unknown.
+                values.insert(name.to_string(), Value::Array(vec![Value::Null]));
             }
         }
         Ok(Self { values, ..Self::default() })
@@ -103,7 +109,15 @@ impl Fields {
             let in_body = value.clone().and_then(into_text);
             *in_query != in_body.unwrap_or_default()
         });
+        if misplaced.is_some() && IGNORED_IN_QUERY.contains(&name) {
+            self.warn(format!("{name} has no effect in the URL's query: put it into the body"));
+            return Field { name, value, misplaced: None };
+        }
         Field { name, value, misplaced }
+    }
+
+    pub fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
     }
 
     /// Adds what remains of an object within the parameter `outer` to the warning.
@@ -114,12 +128,14 @@ impl Fields {
         }
     }
 
-    pub fn into_warning(self) -> Option<String> {
+    pub fn into_warnings(mut self) -> Vec<String> {
         let in_items = self.unknown_in_items.iter().map(String::as_str);
         let names = Vec::from_iter(self.unknown_names().chain(in_items));
-        let text =
-            || format!("Endpoint ignored these unrecognized parameters: [{}]", names.join(" "));
-        (!names.is_empty()).then(text)
+        if !names.is_empty() {
+            let list = names.join(" ");
+            self.warn(format!("Endpoint ignored these unrecognized parameters: [{list}]"));
+        }
+        self.warnings
     }
 
     fn unknown_names(&self) -> impl Iterator<Item = &str> {
@@ -145,6 +161,15 @@ impl Field {
     pub fn is_repeated_in_all(&self, items: &[Value]) -> bool {
         self.misplaced.is_none()
             && items.iter().all(|item| item.get(self.name) == self.value.as_ref())
+    }
+
+    /// Takes the value from the query if the body has none. Release 0.4.0 ignored the query, so
+    /// this is only for parameters that its ciphertexts and signatures do not depend on.
+    pub fn or_from_query(mut self) -> Self {
+        if self.value.is_none() {
+            self.value = self.misplaced.take();
+        }
+        self
     }
 
     pub fn value(self) -> Result<Option<Value>, Fault> {
@@ -253,4 +278,36 @@ fn repeated(name: &str) -> Fault {
 
 fn wrong(name: &str, expected: &str) -> Fault {
     Fault::invalid(format!("{name} must be {expected}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn post(query: &str, body: &str) -> Fields {
+        Fields::of_body(body.as_bytes(), Fields::of_query(query).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_version_in_the_query_gives_a_warning_and_the_body_decides() {
+        for (body, expected) in [("", None), (r#"{"key_version":2}"#, Some(2))] {
+            let mut fields = post("key_version=1", body);
+            assert_eq!(fields.take_field("key_version").number().unwrap(), expected);
+            assert!(fields.into_warnings()[0].starts_with("key_version has no effect"));
+        }
+    }
+
+    #[test]
+    fn a_binding_or_a_limit_in_the_query_is_refused() {
+        for name in ["context", "associated_data", "ttl", "min_decryption_version"] {
+            assert!(post(&format!("{name}=1234"), "").take_field(name).value().is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn two_values_in_the_query_are_refused_only_for_a_known_name() {
+        let mut fields = Fields::of_query("limit=1&limit=2&limit=2&via=a&via=b").unwrap();
+        assert!(fields.take_field("limit").number().is_err());
+        assert!(fields.into_warnings()[0].ends_with("[via]"));
+    }
 }

@@ -32,7 +32,7 @@ groups! {
     BatchItem { reference }
     BatchStatus { partial_failure_response_code }
 
-    Binding { context, associated_data, nonce, iv }
+    Binding { context, associated_data, nonce }
     /// These may be beside a batch, and in its items.
     EncryptionOptions { key_version, convergent_encryption, r#type }
     Encrypt { plaintext; binding: Binding, options: EncryptionOptions }
@@ -71,7 +71,7 @@ groups! {
 
     /// These select the method of a login.
     Login { jwt, role_id }
-    JwtLogin { role, distributed_claim_access_token }
+    JwtLogin { role }
     AppRoleLogin { secret_id }
     /// The last two show that the sender meant another method.
     CertificateLogin { name, role, secret_id }

@@ -32,7 +32,7 @@ pub(crate) fn read_format(format: Field, default: &str) -> Result<Encode, Fault>
 impl Random {
     /// The path may have a source, a number of bytes, or both. They override the parameters.
     pub fn read(path: &[&str], given: parameters::Random) -> Result<Self, Fault> {
-        let source = given.source.word()?;
+        let source = given.source.or_from_query().word()?;
         let bytes = given.bytes.word()?;
         let (source, bytes) = match *path {
             [source, bytes] => (Some(source), Some(bytes)),

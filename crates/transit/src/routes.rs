@@ -111,18 +111,18 @@ pub async fn serve(
                 Request::read(&call, verb, (&path, is_mount), &mut fields)?
             }
         };
-        let (warning, uses_key) = (fields.into_warning(), request.uses_key());
+        let (warnings, uses_key) = (fields.into_warnings(), request.uses_key());
         match request.run(&call, token).await {
             Err(mut fault) if uses_key && fault.is_denial() => {
                 fault.message = format!("{}{ALIAS_HINT}", fault.message.trim_end_matches('.'));
                 Err(fault)
             }
-            output => Ok((output?, warning)),
+            output => Ok((output?, warnings)),
         }
     };
     match answer.await {
-        Ok((output, warning)) => {
-            let warnings = warning.as_deref().into_iter().chain(call.warning.get().copied());
+        Ok((output, warnings)) => {
+            let warnings = warnings.iter().map(String::as_str).chain(call.warning.get().copied());
             Reply::of_output(context.request_id, output, &Vec::from_iter(warnings))
         }
         Err(fault) if is_login || headers::has_inline_login(&head.headers) => {

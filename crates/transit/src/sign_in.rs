@@ -78,7 +78,6 @@ pub(crate) async fn log_in(call: &Call<'_>, method: Method, path: &str) -> Resul
 }
 
 fn read_jwt(token: String, given: parameters::JwtLogin) -> Result<Method, Fault> {
-    given.distributed_claim_access_token.refuse("only the claims in the JWT itself are read")?;
     let role = given.role.word()?.ok_or_else(|| Fault::invalid("missing role"))?;
     Ok(Method::Jwt { token, role })
 }

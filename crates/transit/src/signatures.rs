@@ -113,6 +113,9 @@ impl ItemOperation for Sign<'_> {
             None => Some(Cow::Borrowed(output.signature())),
         };
         let signature = signature.ok_or_else(keystead_api::messages::internal)?;
+        if let Some(warning) = scheme.warning(&item.options) {
+            call.warning.get_or_init(|| warning);
+        }
         let text = versioned::write_as(self.options.alphabet(), version, &signature);
         Ok(json!({ "signature": text, "key_version": version }))
     }

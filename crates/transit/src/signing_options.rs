@@ -13,8 +13,7 @@ use crate::parameters;
 use crate::versioned::Alphabet;
 
 /// Vault Enterprise takes `prehashed` for Ed25519ph, and other servers ignore it.
-const PREHASHED_ED25519: &str = "prehashed is not supported for Ed25519, which signs the input as it is. \
-                                 Signatures that Keystead 0.4.0 made with it verify without it";
+const PREHASHED_ED25519: &str = "prehashed has no effect with Ed25519: the key has signed the input as it is, without Ed25519ph";
 const PSS: &str = "PSS";
 
 /// The options that a request or an item has.
@@ -46,13 +45,8 @@ impl Options {
 
     /// Fails if this item contradicts its batch in an option that applies to every key.
     pub fn check_in_batch(&self, batch: &Self) -> Result<(), Fault> {
-        for (name, own, of_batch) in [
-            ("prehashed", self.is_prehashed, batch.is_prehashed),
-            ("marshaling_algorithm", self.is_jws, batch.is_jws),
-        ] {
-            if own.is_some_and(|own| own != of_batch.unwrap_or_default()) {
-                return Err(differs_from_batch(name));
-            }
+        if self.is_jws.is_some_and(|own| own != batch.is_jws.unwrap_or_default()) {
+            return Err(differs_from_batch("marshaling_algorithm"));
         }
         Ok(())
     }
@@ -63,6 +57,10 @@ impl Options {
 
     pub fn salt(&self) -> SaltLength {
         self.salt.unwrap_or(SaltLength::Any)
+    }
+
+    fn is_prehashed(&self) -> bool {
+        self.is_prehashed == Some(true)
     }
 
     fn padding(&self) -> &'static str {
@@ -77,7 +75,7 @@ fn read_salt(field: Field) -> Result<Option<SaltLength>, Fault> {
         "hash" | "-1" => Ok(SaltLength::Hash),
         number => number.parse().map(SaltLength::Bytes),
     };
-    let salt = field.word()?.map(parse).transpose();
+    let salt = field.or_from_query().word()?.map(parse).transpose();
     salt.map_err(|_| Fault::invalid("salt_length must be auto, hash or a number of bytes"))
 }
 
@@ -105,7 +103,7 @@ impl Scheme<'_> {
     /// AWS has one hash function for each curve, and Vault has all. ECDSA signs the leftmost bits of
     /// a digest as a number, so a digest that is cut, or padded with zeros, gives the same signature.
     pub fn input(&self, message: Bytes) -> (kms::MessageType, Bytes) {
-        let is_prehashed = self.options.is_prehashed == Some(true);
+        let is_prehashed = self.options.is_prehashed() && !self.is_ed25519();
         let of_curve = self.curve().map(|(bits, _)| bits).filter(|bits| *bits != self.hash.bits);
         let (Some(bits), Some(function)) = (of_curve, NamedHash::find(self.hash.name)) else {
             let kind = if is_prehashed { kms::MessageType::Digest } else { kms::MessageType::Raw };
@@ -131,10 +129,11 @@ impl Scheme<'_> {
     pub fn refusal(&self, item: &Options, has_other_hash: bool) -> Option<Fault> {
         let has_other_padding = item.padding.is_some_and(|own| own != self.options.padding());
         let has_other_salt = item.salt.is_some_and(|own| own != self.options.salt());
+        let has_other_form =
+            item.is_prehashed.is_some_and(|own| own != self.options.is_prehashed());
         match self.key_type? {
-            "ed25519" => {
-                (self.options.is_prehashed == Some(true)).then(|| Fault::invalid(PREHASHED_ED25519))
-            }
+            "ed25519" => None,
+            _ if has_other_form => Some(differs_from_batch("prehashed")),
             _ if has_other_hash => Some(differs_from_batch(Hmac::OPTIONS)),
             _ if !self.is_rsa() => None,
             _ if self.hash.bits < 256 => Some(Fault::invalid(format!(
@@ -153,6 +152,16 @@ impl Scheme<'_> {
             .then(|| Fault::invalid(format!("to sign, salt_length must be auto, hash or {len}")))
     }
 
+    /// The warning reveals the key's type, so only the reply with a new signature may have it.
+    pub fn warning(&self, item: &Options) -> Option<&'static str> {
+        let is_prehashed = self.options.is_prehashed() || item.is_prehashed();
+        (is_prehashed && self.is_ed25519()).then_some(PREHASHED_ED25519)
+    }
+
+    fn is_ed25519(&self) -> bool {
+        self.key_type == Some("ed25519")
+    }
+
     fn is_rsa(&self) -> bool {
         self.key_type.is_some_and(|kind| kind.starts_with("rsa"))
     }
@@ -168,6 +177,30 @@ impl Scheme<'_> {
             "ecdsa-p384" => Some((384, 48)),
             "ecdsa-p521" => Some((512, 66)),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fields::Fields;
+
+    #[test]
+    fn prehashed_applies_to_every_key_but_ed25519() {
+        let [batch, item] = [true, false].map(|flag| {
+            Options::read(Fields::of(json!({ "prehashed": flag })).unwrap().take()).unwrap()
+        });
+        for (key_type, applies) in [("ed25519", false), ("ecdsa-p256", true), ("rsa-2048", true)] {
+            let hash = Sha2::find(None).unwrap();
+            let scheme = Scheme { key_type: Some(key_type), hash, options: &batch };
+            let (kind, _) = scheme.input(Bytes::from_static(&[7; 32]));
+            assert_eq!(kind == kms::MessageType::Digest, applies, "{key_type}");
+            assert!(scheme.refusal(&batch, false).is_none(), "{key_type}");
+            assert_eq!(scheme.refusal(&item, false).is_some(), applies, "{key_type}");
+            assert_eq!(scheme.warning(&item).is_none(), applies, "{key_type}");
         }
     }
 }

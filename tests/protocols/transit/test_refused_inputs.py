@@ -35,7 +35,7 @@ def test_what_vault_wrote_with_a_repeated_name_still_decrypts(root, of_vault):
 
 
 def test_a_refused_request_does_not_use_the_key(node, root, key):
-    root.write("keys/ed", type="ed25519")
+    root.write("keys/rsa", type="rsa-2048")
     text = root.write(f"encrypt/{key}", plaintext=FIRST, context=ANN)["ciphertext"]
     body = {"plaintext": FIRST, "ciphertext": text, "context": ANN}
     for path, given, cause in [
@@ -44,7 +44,7 @@ def test_a_refused_request_does_not_use_the_key(node, root, key):
         (f"datakey/plaintext/{key}", {"key_version": 2}, "key_version"),
         (f"datakey/wrapped/{key}", {"key_version": 2}, "key_version"),
         (f"decrypt/{key}", body | {"context": BOB_AND_ANN}, f"opens with the context {ANN}"),
-        ("sign/ed", {"input": FIRST, "prehashed": True}, "prehashed"),
+        ("sign/rsa", {"input": FIRST, "salt_length": 20}, "salt_length"),
     ]:
         before = len(records(node))
         status, reply = root.send("POST", path, given)
@@ -80,6 +80,8 @@ def test_a_default_in_the_query_is_accepted(root, key):
         ("rsa-2048", {"signature_algorithm": "pkcs1v15"}, False),
         ("ed25519", {"hash_algorithm": "sha2-512"}, True),
         ("rsa-2048", {"hash_algorithm": "sha2-512"}, False),
+        ("ed25519", {"prehashed": True}, True),
+        ("ecdsa-p256", {"prehashed": True}, False),
     ],
 )
 def test_an_item_may_differ_in_an_option_that_does_not_apply(root, key, kind, option, is_signed):

@@ -53,7 +53,12 @@ impl TokenRequest {
             ("lookup", "" | "self" | "accessor") => Self::LookUp(Target::read(whose, fields)?),
             ("renew", "" | "self" | "accessor") => {
                 let given: parameters::RenewToken = fields.take();
-                Self::Renew(Target::read(whose, fields)?, given.increment.seconds()?)
+                // Release 0.4.0 took any value, and the reply has the token's real lifetime.
+                let seconds = given.increment.seconds().unwrap_or_else(|fault| {
+                    fields.warn(format!("{}, so this value has no effect", fault.message));
+                    None
+                });
+                Self::Renew(Target::read(whose, fields)?, seconds)
             }
             ("revoke", "" | "self" | "accessor") => Self::Revoke(Target::read(whose, fields)?),
             ("create" | "revoke", "orphan") => {
