@@ -61,6 +61,16 @@ pub const SETTINGS: &[Setting] = &[
     ("transit", "mounts", "list of the paths below /v1/ at which it is served; default: transit"),
     ("transit", "max_token_lifetime", "time after which no renewal extends a token; default: 32d"),
     (
+        "transit",
+        "narrow_permissions",
+        "refuse the uses of transit that 0.5.0 added to existing permissions; default: false",
+    ),
+    (
+        "transit",
+        "decrypt_repeated_names",
+        "decrypt with the last value of a name that a context repeats; default: false",
+    ),
+    (
         "kmip",
         "listen",
         "address for KMIP clients, such as 0.0.0.0:5696; default: none, and KMIP is off",

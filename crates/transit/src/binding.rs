@@ -55,7 +55,8 @@ impl Binding {
             return Ok(());
         };
         Err(Fault::invalid(format!(
-            "context repeats the name {:?} with different values. Keystead 0.4.0 bound only the last \
+            "context repeats the name {:?} with different values, which only decrypt takes, and only \
+             with the setting transit.decrypt_repeated_names. Keystead 0.4.0 bound only the last \
              value of each name, so what it encrypted opens with the context {}",
             shortened(&name),
             STANDARD.encode_to_string(value.to_string()),

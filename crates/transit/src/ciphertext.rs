@@ -73,7 +73,8 @@ impl Ciphertext {
     ) -> Result<O::Output, Fault> {
         match self.writer {
             Writer::Keystead => {
-                let refusal = refusal.or(self.binding.check_names().err());
+                let is_allowed = call.services.mounts.earlier.decrypt_repeated_names;
+                let refusal = refusal.or(self.binding.check_names().err().filter(|_| !is_allowed));
                 Ok(call.invoke_or_refuse::<O>(input, refusal).await?)
             }
             // Vault has bound each byte of the context, also those of a repeated name.

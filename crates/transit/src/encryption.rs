@@ -65,6 +65,9 @@ impl<'a> Encrypt<'a> {
         item: &EncryptItem,
         missing: Fault,
     ) -> Result<Value, Fault> {
+        if call.services.mounts.earlier.narrow_permissions {
+            return Err(missing);
+        }
         let Options { version, key_type } = &item.options;
         let new = NewKey::of_type(key_type.as_deref(), 0, false)?;
         if !new.is_symmetric() || *version > Some(1) {

@@ -7,6 +7,7 @@ mod call;
 mod change;
 mod ciphertext;
 mod duration;
+mod earlier_behaviour;
 mod encryption;
 mod fault;
 mod fields;
@@ -32,6 +33,7 @@ mod verb;
 mod versioned;
 
 pub use call::Services;
+pub use earlier_behaviour::EarlierBehaviour;
 pub use mount_routes::MANAGE_MOUNTS_ACTION;
 pub use mounts::Mounts;
 pub use routes::{PATH_PREFIX, Reply, serve};

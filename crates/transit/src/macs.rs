@@ -5,6 +5,7 @@ use keystead_api::{Error, kms};
 use keystead_crypto::public_key::SaltLength;
 use keystead_kms::Input;
 use keystead_kms::operations::transit_macs::{GenerateTransitMac, VerifyTransitMac};
+use keystead_types::KeyUsage;
 use serde_json::{Value, json};
 
 use crate::batch::ItemOperation;
@@ -58,12 +59,24 @@ impl<'a> Hmac<'a> {
         Ok(Message { bytes, version: version.or(self.version), has_other_hash })
     }
 
+    /// Returns the refusal of a key that is not for MACs, if permissions are narrow.
+    async fn refusal(&self, call: &Call<'_>) -> Result<Option<Fault>, Error> {
+        let earlier = call.services.mounts.earlier;
+        let Err(refusal) = earlier.check_wider_use("an HMAC with a key of another type") else {
+            return Ok(None);
+        };
+        let view = Box::pin(call.latest_view()).await?;
+        let key = call.key_in(&view, &self.key);
+        Ok(key.is_none_or(|key| key.usage != KeyUsage::GenerateVerifyMac).then_some(refusal))
+    }
+
     pub async fn verify(
         &self,
         call: &Call<'_>,
         message: Bytes,
         mac: Versioned,
     ) -> Result<(), Error> {
+        let refusal = self.refusal(call).await?;
         let input = kms::VerifyMacRequest {
             key_id: Some(self.key.alias_arn.clone()),
             mac_algorithm: self.algorithm(),
@@ -73,7 +86,7 @@ impl<'a> Hmac<'a> {
         };
         let input = Input::WithAnyLength(input, |input| &mut input.message);
         let version = (Some(mac.version), SaltLength::Hash);
-        call.invoke_with_version::<VerifyTransitMac>(input, version, None).await.map(drop)
+        call.invoke_with_version::<VerifyTransitMac>(input, version, refusal).await.map(drop)
     }
 }
 
@@ -89,6 +102,7 @@ impl ItemOperation for Hmac<'_> {
     }
 
     async fn run(&self, call: &Call<'_>, message: Message) -> Result<Value, Fault> {
+        let refusal = self.refusal(call).await?;
         let input = kms::GenerateMacRequest {
             key_id: Some(self.key.alias_arn.clone()),
             mac_algorithm: self.algorithm(),
@@ -98,7 +112,7 @@ impl ItemOperation for Hmac<'_> {
         let input = Input::WithAnyLength(input, |input| &mut input.message);
         let version = (message.version, SaltLength::Hash);
         let (output, version) =
-            call.invoke_with_version::<GenerateTransitMac>(input, version, None).await?;
+            call.invoke_with_version::<GenerateTransitMac>(input, version, refusal).await?;
         Ok(json!({ "hmac": versioned::write(version, output.mac()) }))
     }
 }

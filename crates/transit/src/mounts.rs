@@ -5,6 +5,7 @@ use std::time::Duration;
 use keystead_state::View;
 use keystead_types::{AccountId, AliasName};
 
+use crate::earlier_behaviour::EarlierBehaviour;
 use crate::fields::shortened;
 
 const DEFAULT_MOUNT: &str = "transit";
@@ -22,13 +23,27 @@ pub struct Mounts {
     pub(crate) names: Vec<String>,
     /// No renewal makes a token last longer after its creation.
     pub(crate) max_token_seconds: u64,
+    pub(crate) earlier: EarlierBehaviour,
 }
 
 impl Mounts {
     /// Serves only the usual mount.
     pub fn of_account(account: AccountId) -> Self {
         let names = vec![DEFAULT_MOUNT.to_owned()];
-        Self { account, names, max_token_seconds: DEFAULT_MAX_TOKEN_SECONDS }
+        let earlier = EarlierBehaviour::default();
+        Self { account, names, max_token_seconds: DEFAULT_MAX_TOKEN_SECONDS, earlier }
+    }
+
+    pub fn with_earlier_behaviour(self, earlier: EarlierBehaviour) -> Self {
+        Self { earlier, ..self }
+    }
+
+    pub fn earlier_behaviour(&self) -> EarlierBehaviour {
+        self.earlier
+    }
+
+    pub fn max_token_lifetime(&self) -> Duration {
+        Duration::from_secs(self.max_token_seconds)
     }
 
     pub fn with_max_token_lifetime(self, lifetime: Duration) -> Option<Self> {

@@ -4,6 +4,7 @@ use keystead_api::kms;
 use keystead_kms::operations::delete_alias::DeleteAlias;
 use keystead_kms::operations::rotate_key_on_demand::RotateKeyOnDemand;
 use keystead_kms::operations::schedule_key_deletion::ScheduleKeyDeletion;
+use keystead_types::KeySpec;
 
 use super::lookup::{arn_of, find, stored};
 use super::public_keys;
@@ -14,6 +15,12 @@ use crate::fault::Fault;
 
 pub(crate) async fn rotate(call: &Call<'_>, name: KeyName<'_>) -> Result<Output, Fault> {
     let key = find(call, &name).await?;
+    if key.spec != KeySpec::SymmetricDefault {
+        call.services
+            .mounts
+            .earlier
+            .check_wider_use("rotating a key that is not for encryption")?;
+    }
     let key_id = arn_of(call, &key);
     call.invoke::<RotateKeyOnDemand>(kms::RotateKeyOnDemandRequest { key_id }).await?;
     let key = stored(call, &key.id.to_string())?;

@@ -35,6 +35,7 @@ impl Retirement {
         let key_id = arn_of(call, &key);
         let versions = TransitInput::Versions(self.versions);
         if self.is_retired {
+            call.services.mounts.earlier.check_wider_use("retiring versions")?;
             let input = kms::DisableKeyRequest { key_id };
             call.invoke_with::<RetireVaultVersions>(input, versions).await?;
         } else {

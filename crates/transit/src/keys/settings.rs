@@ -79,12 +79,13 @@ impl Settings {
     }
 
     /// Returns whether anything has changed.
-    async fn set_minimums(&self, call: &Call<'_>, key: &Key) -> Result<bool, Error> {
+    async fn set_minimums(&self, call: &Call<'_>, key: &Key) -> Result<bool, Fault> {
         let (decryption, encryption) = (self.min_decryption_version, self.min_encryption_version);
         let (old, new) = (Minimums::of(key), Minimums::changed(key, decryption, encryption));
         if new == old {
             return Ok(false);
         }
+        call.services.mounts.earlier.check_wider_use("changing a minimum version")?;
         let input = kms::DisableKeyRequest { key_id: arn_of(call, key) };
         let more = TransitInput::MinimumVersions { decryption, encryption };
         match (new.has_one_above(old), old.has_one_above(new)) {
