@@ -94,6 +94,7 @@ async fn run_node(
         Readiness::starting()
             .with_unseal_gate(gate.clone())
             .with_audit_trail(audit.clone())
+            .with_transit(config.transit.clone())
             .with_certificates(certificates),
     );
     let (_, reported) = watch::channel(readiness.clone());

@@ -9,6 +9,7 @@ use futures::stream::unfold;
 use keystead_api::Error;
 use keystead_audit::{AuditTrail, NotRecorded};
 use keystead_lifecycle::seals::UnsealGate;
+use keystead_transit::Mounts;
 use keystead_types::Region;
 use tokio::sync::watch;
 
@@ -31,6 +32,7 @@ pub struct Readiness {
     unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     pub(crate) certificates: NodeCertificates,
+    pub(crate) transit: Option<Mounts>,
     draining: watch::Sender<bool>,
     /// When a client last fetched the metrics.
     pub(crate) last_scrape: watch::Sender<Option<Instant>>,
@@ -77,6 +79,7 @@ impl Readiness {
             unseal_gate: None,
             audit: None,
             certificates: NodeCertificates::default(),
+            transit: None,
             draining: watch::Sender::new(false),
             last_scrape: watch::Sender::new(None),
         }
@@ -102,6 +105,12 @@ impl Readiness {
     #[must_use]
     pub fn with_certificates(self, certificates: NodeCertificates) -> Self {
         Self { certificates, ..self }
+    }
+
+    /// Lets the security report see the settings of the transit API.
+    #[must_use]
+    pub fn with_transit(self, transit: Option<Mounts>) -> Self {
+        Self { transit, ..self }
     }
 
     /// Returns the served Regions, or `None` while the process is starting or sealed.

@@ -68,6 +68,9 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     let sessions: Vec<Value> = response.old_session_names.iter().map(old_session_row).collect();
     let reviewing = response.policies_with_review_conditions.iter();
     let reviewing: Vec<Value> = reviewing.map(|policy| json!({ "Policy": policy })).collect();
+    let widened = response.widened_access.iter().flat_map(|found| &found.changes);
+    let widened: Vec<Value> =
+        widened.map(|found| json!({ "Change": found.change, "Remedy": found.remedy })).collect();
     let expiring: Vec<Value> = response.expiring.iter().map(expiry_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
@@ -96,6 +99,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "OldSessionNames": sessions,
             "VaultVersions": response.vault_versions.as_ref().map(vault_versions::as_json),
             "ConditionsOnConsoleActions": has_looked.then_some(reviewing),
+            "WidenedAccess": response.widened_access.is_some().then_some(widened),
             "PublishedKeys": published,
             "TangMachines": machines,
             "ExpiresSoon": expiring,
@@ -126,6 +130,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         (CHANGED_CLAIMS_HEADING, &["Policy", "Claim", "Change"][..], &changed_claims),
         (SESSIONS_HEADING, &["Policy", "Element", "Value"][..], &sessions),
         (REVIEWING_HEADING, &["Policy"][..], &reviewing),
+        ("Defaults that allow more than in 0.4.0", &["Change", "Remedy"][..], &widened),
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         (TANG_HEADING, &["Name", "KeyArn", "Addresses"][..], &machines),
         ("Expires soon", &["Kind", "Name", "Subject", "Expires", "DaysLeft"][..], &expiring),

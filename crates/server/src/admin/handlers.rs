@@ -16,7 +16,7 @@ use super::guarded::Guarded;
 use super::service::AdminService;
 use super::{
     accounts, audit_gaps, audited, clock, declared_state, fail_over, members, production, regions,
-    repair, services, status, withdraw,
+    repair, services, status, widened_access, withdraw,
 };
 
 forward_to_handlers! {
@@ -552,6 +552,8 @@ impl AdminService {
             });
             let mut report = report.await?;
             report.expiring.extend(self.readiness.certificates.expiring());
+            let (view, transit) = (self.region(region)?.view(), self.readiness.transit.as_ref());
+            report.widened_access = Some(widened_access::report(&view, transit));
             let production =
                 production::report(self.served_region(region)?, &self.readiness).await?;
             Ok(proto::ReportResponse { production, ..report })

@@ -32,6 +32,7 @@ mod salvage;
 mod service;
 mod services;
 mod status;
+mod widened_access;
 mod withdraw;
 
 use std::fs::{File, OpenOptions, Permissions, TryLockError};
