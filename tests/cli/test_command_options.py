@@ -12,12 +12,19 @@ def run(server, line, stdin="", **variables):
     return subprocess.run(command, env=server.shell(**variables), check=False, **how)
 
 
-def test_a_name_of_the_context_has_one_value(server):
+def test_the_last_value_of_a_name_counts_for_small_data(server):
     key = server.client().create_key()["KeyMetadata"]["KeyId"]
-    ciphertext = run(server, f"key encrypt {key} --context a=2 --context a=2", "text").stdout
-    assert run(server, "key decrypt --context a=2", ciphertext).stdout == "text"
-    for command in f"key encrypt {key}", "key decrypt", f"encrypt --key {key}", "decrypt":
-        done = run(server, f"{command} --context a=1 --context a=2", ciphertext)
+    encrypted = run(server, f"key encrypt {key} --context a=1 --context a=2", "text")
+    decrypted = run(server, "key decrypt --context a=1 --context a=2", encrypted.stdout)
+    assert decrypted.stdout == "text", encrypted.stderr + decrypted.stderr
+    done = run(server, "key decrypt --context a=2 --context a=2", encrypted.stdout)
+    assert (done.stdout, done.stderr) == ("text", "")
+    assert all("--context has a twice" in one.stderr for one in (encrypted, decrypted))
+
+
+def test_a_name_has_one_value_in_the_context_of_a_file(server):
+    for command in "encrypt --key alias/a", "decrypt":
+        done = run(server, f"{command} --context a=1 --context a=2", "text")
         assert (done.returncode, done.stdout) == (1, "")
         assert "--context has a twice" in done.stderr
 
@@ -26,9 +33,6 @@ NODE = "--config {server.configuration}"
 REFUSED = {
     f"audit verify --proof forged {NODE}": "--verifier-key",
     f"audit verify --directory altered {NODE}": "--verifier-key",
-    f"audit search --key alias/a --key-id alias/b {NODE}": "--key and --key-id differ",
-    "migrate --from {server.endpoint} --from-profile a --to-transit b --plan": "--to-transit",
-    f"key withdraw --key-id mrk-1 --endpoint-url {{server.endpoint}} {NODE}": "no --endpoint-url",
     # 0.0.0.0 reaches the server of this test, but is no loopback address.
     "key list --endpoint-url htps://0.0.0.0:{server.port}": "unknown scheme",
     "key create --tag a=1 --tag a=2": "Duplicate tag keys",
@@ -47,10 +51,21 @@ def test_other_schemes_mean_plain_http(server, scheme, warns):
     assert done.returncode == 0 and ("unknown scheme" in done.stderr) == warns
 
 
-def test_an_endpoint_for_all_key_commands_gets_a_warning(server):
-    key = server.client().create_key()["KeyMetadata"]["KeyId"]
-    done = run(server, f"key --endpoint-url {server.endpoint} withdraw --key-id {key} {NODE}")
-    assert done.returncode == 0 and "--endpoint-url is not used" in done.stderr
+@pytest.mark.parametrize("command", ["withdraw", "erasure-status"])
+@pytest.mark.parametrize("multi_region", [False, True])
+def test_an_endpoint_for_all_key_commands_gets_a_warning(server, command, multi_region):
+    key = server.client().create_key(MultiRegion=multi_region)["KeyMetadata"]["KeyId"]
+    done = run(server, f"key --endpoint-url {server.endpoint} {command} --key-id {key} {NODE}")
+    assert done.returncode == 0 and key in done.stdout, done.stderr
+    assert "--endpoint-url is not used" in done.stderr
+
+
+@pytest.mark.parametrize("command", ["search", "export"])
+def test_key_id_comes_before_key(server, command):
+    other, key = (server.client().create_key()["KeyMetadata"]["KeyId"] for _ in range(2))
+    done = run(server, f"audit {command} --key {other} --key-id {key} {NODE}")
+    assert done.returncode == 0 and key in done.stdout and other not in done.stdout, done.stderr
+    assert "--key is not used" in done.stderr
 
 
 def test_the_token_of_a_session_warns_of_a_duration(server):

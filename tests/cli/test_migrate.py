@@ -136,6 +136,13 @@ def test_several_pages_and_a_selection(move):
     assert "nothing to copy" in move.run("--yes") and move.count() == 120
 
 
+def test_a_mount_for_keys_of_kms_gets_a_warning(move):
+    move.create("pay")
+    printed = move.run("--yes", "--to-transit", "other")
+    assert move.copy("pay")["Enabled"]
+    assert "--to-transit is not used" in printed
+
+
 def test_an_empty_source_may_be_the_wrong_one(move):
     assert "check --from-region" in move.run("--plan")
 

@@ -2,7 +2,7 @@
 
 use std::io::{BufWriter, Write};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Filter, Search};
@@ -14,7 +14,7 @@ use super::filter::{FilterArguments, TimeArguments};
 use super::format;
 use super::source::{FileArguments, SourceArguments};
 use crate::output::{self, OutputFormat, print_line};
-use crate::secret::eprint_line;
+use crate::secret::{eprint_line, warn};
 
 #[derive(Args)]
 pub struct SearchArguments {
@@ -59,18 +59,19 @@ enum ExportFormat {
     Csv,
 }
 
-pub(super) fn filter_of(mut filter: FilterArguments, source: &SourceArguments) -> Result<Filter> {
-    if let Some(key) = source.region.key_without_address() {
-        let is_only_key = filter.key_id.as_ref().is_none_or(|other| *other == key);
-        ensure!(is_only_key, "--key and --key-id differ; search for one key at a time");
-        filter.key_id = Some(key);
+pub(super) fn filter_of(mut filter: FilterArguments, source: &SourceArguments) -> Filter {
+    let key = source.region.key_without_address();
+    if filter.key_id.is_none() {
+        filter.key_id = key;
+    } else if key.is_some() && key != filter.key_id {
+        warn(["--key is not used: only the records for --key-id are shown"]);
     }
-    Ok(filter.into_filter())
+    filter.into_filter()
 }
 
 pub async fn search(arguments: SearchArguments) -> Result<()> {
     let SearchArguments { limit, output, filter, time, source, files } = arguments;
-    let (search, mut lines) = (time.into_search(filter_of(filter, &source)?)?, Vec::new());
+    let (search, mut lines) = (time.into_search(filter_of(filter, &source))?, Vec::new());
     let keep = |line: &str| {
         lines.push(escape_invisible(line).into_owned());
         Ok(())
@@ -110,7 +111,7 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
 
 pub async fn export(arguments: ExportArguments) -> Result<()> {
     let ExportArguments { format, filter, time, source, files } = arguments;
-    let search = Search { oldest_first: true, ..time.into_search(filter_of(filter, &source)?)? };
+    let search = Search { oldest_first: true, ..time.into_search(filter_of(filter, &source))? };
     let (mut source, mut out) = (source.open(&files).await?, BufWriter::new(std::io::stdout()));
     match format {
         ExportFormat::Jsonl => {}

@@ -50,7 +50,7 @@ struct Tail {
 }
 
 pub async fn run(TailArguments { output, filter, since, source }: TailArguments) -> Result<()> {
-    let (filter, mut source) = (filter_of(filter, &source)?, source.connect().await?);
+    let (filter, mut source) = (filter_of(filter, &source), source.connect().await?);
     let follow = |positions| Request::Follow { filter: filter.clone(), positions };
     let mut asked_at = clock::now().seconds();
     let complete_until = since.unwrap_or(asked_at).max(asked_at.saturating_sub(DISORDER_SECONDS));

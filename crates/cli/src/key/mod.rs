@@ -10,7 +10,7 @@ mod state;
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
 use serde_json::json;
@@ -134,23 +134,18 @@ impl KeyArguments {
     }
 
     /// The commands for operators inherit the options for clients, but call no endpoint.
-    fn check_options_of_operator(&self) -> Result<()> {
-        let (KeyCommand::ErasureStatus(key) | KeyCommand::Withdraw(key)) = &self.command else {
-            return Ok(());
-        };
-        let reason = "this command calls a node as its operator";
-        if self.endpoint_url.is_some() {
-            // Only such an id can name a key both at the endpoint and in another cluster.
-            let is_ambiguous = key.key_id.starts_with("mrk-") && key.region.is_empty();
-            ensure!(!is_ambiguous, "{reason}, and takes no --endpoint-url; use --address");
-            warn([format!("--endpoint-url is not used: {reason}")]);
-        }
-        Ok(())
+    fn is_for_operator(&self) -> bool {
+        matches!(self.command, KeyCommand::ErasureStatus(_) | KeyCommand::Withdraw(_))
     }
 }
 
 pub async fn run(arguments: KeyArguments) -> Result<()> {
-    arguments.check_options_of_operator()?;
+    if arguments.is_for_operator() && arguments.endpoint_url.is_some() {
+        warn([
+            "--endpoint-url is not used: this command calls a node as its operator, and covers \
+               only that node's Region; --address names another node",
+        ]);
+    }
     arguments.profile.select();
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
     let json = arguments.output == OutputFormat::Json;

@@ -1,8 +1,9 @@
 //! `keystead key encrypt` and `decrypt`: data that is small enough for KMS to encrypt it itself.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read, Write, stdin, stdout};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_aws_client::{Client, ServiceError, json_string_field};
@@ -10,8 +11,8 @@ use keystead_crypto::blob::ParsedBlob;
 use keystead_crypto::spec::MAX_PLAINTEXT_LEN;
 use serde_json::json;
 
-use crate::arguments::to_context;
 use crate::output;
+use crate::secret::warn;
 
 /// Several times the longest ciphertext, in base64 and UTF-16.
 const MAX_CIPHERTEXT_BYTES: usize = 64 * 1024;
@@ -22,7 +23,7 @@ pub(super) async fn encrypt(
     key: &str,
     context: Vec<(String, String)>,
 ) -> Result<()> {
-    let context = to_context(context)?;
+    let context = collect_context(context);
     let plaintext = read_stdin(MAX_PLAINTEXT_LEN + 1)?;
     if plaintext.len() > MAX_PLAINTEXT_LEN {
         let message = format!(
@@ -42,8 +43,7 @@ pub(super) async fn decrypt(
     key: Option<String>,
     context: Vec<(String, String)>,
 ) -> Result<()> {
-    let context = to_context(context)
-        .map_err(|error| anyhow!("{error}; up to 0.4.0, `key encrypt` used only the last value"))?;
+    let context = collect_context(context);
     let given = read_stdin(MAX_CIPHERTEXT_BYTES)?;
     ensure!(
         !keystead_esdk::is_message(&given),
@@ -76,4 +76,16 @@ fn read_stdin(max_bytes: usize) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     stdin().take(max_bytes as u64).read_to_end(&mut bytes).context("read standard input")?;
     Ok(bytes)
+}
+
+/// The last value of a repeated name counts, because existing ciphertexts were encrypted with it.
+fn collect_context(pairs: Vec<(String, String)>) -> BTreeMap<String, String> {
+    let mut context = BTreeMap::<String, String>::new();
+    for (name, value) in pairs {
+        if context.get(&name).is_some_and(|earlier| *earlier != value) {
+            warn([format!("--context has {name} twice; only its last value is used")]);
+        }
+        context.insert(name, value);
+    }
+    context
 }

@@ -48,7 +48,6 @@ pub struct MigrateArguments {
     from_transit: Option<String>,
     /// Mount of Keystead's transit API that gets those keys; default: the same path.
     #[arg(long, value_name = "MOUNT", requires = "from_transit")]
-    #[arg(conflicts_with_all = ["from_profile", "from_region"])]
     to_transit: Option<String>,
     /// Take the objects of the KMIP server at this address, with their identifiers.
     #[arg(long, value_name = "HOST:PORT", requires_all = ["kmip_certificate", "to_key"])]
@@ -107,6 +106,9 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
     let Some(from_profile) = from_profile else {
         return transit::run(&arguments, from, &client).await;
     };
+    if arguments.to_transit.is_some() {
+        secret::warn(["--to-transit is not used: it applies only to the keys of --from-transit"]);
+    }
     let of_host = from.host().filter(|_| is_of_aws(from));
     let of_host = of_host.and_then(|host| {
         host.split('.').find(|part| part.parse::<keystead_types::Region>().is_ok())
