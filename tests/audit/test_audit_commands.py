@@ -223,6 +223,16 @@ class TestFormats:
             assert [row[name] for row in rows] == [record[name] for record in records]
         assert [row["result"] for row in rows] == [r.get("errorCode", "Success") for r in records]
 
+    def test_csv_can_leave_out_the_context(self, server, story):
+        export = ["export", "--key", ALIAS, "--format", "csv"]
+        rows = csv_rows(output(audit(server, *export)))
+        for row in rows:
+            del row["encryptionContext"]
+        assert len(rows[0]) == 10
+        assert csv_rows(output(audit(server, *export, "--without-context"))) == rows
+        done = audit(server, "export", "--without-context")
+        assert (done.returncode, done.stdout) == (1, "") and "--format csv" in done.stderr
+
     def test_no_match_is_no_error(self, server):
         nothing = ["--principal", "nobody"]
         done = audit(server, "search", *nothing)

@@ -9,11 +9,21 @@ const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
 pub const HEADER: &str = "eventTime,eventName,result,principal,invokedBy,accessKeyId,sourceIPAddress,\
                               recipientAccountId,resources,eventID,encryptionContext";
 
+/// Returns [`HEADER`] without its last column.
+pub fn header_without_context() -> &'static str {
+    HEADER.trim_end_matches(",encryptionContext")
+}
+
 /// Returns a line of [`HEADER`].
 pub fn line(line: &str) -> String {
+    format!("{},{}", line_without_context(line), cell(&encryption_context(line)))
+}
+
+/// Returns a line of [`header_without_context`].
+pub fn line_without_context(line: &str) -> String {
     let record = Record::parse(line.as_bytes()).unwrap_or_default();
     let resources = record.resources().map(|(_, name)| name).collect::<Vec<_>>().join(" ");
-    let fields: [&str; 11] = [
+    let fields: [&str; 10] = [
         &record.event_time,
         &record.event_name,
         if record.error_code.is_empty() { "Success" } else { &record.error_code },
@@ -24,7 +34,6 @@ pub fn line(line: &str) -> String {
         &record.recipient_account_id,
         &resources,
         &record.event_id,
-        &encryption_context(line),
     ];
     fields.map(cell).join(",")
 }

@@ -2,7 +2,7 @@
 
 use std::io::{BufWriter, Write};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Filter, Search};
@@ -39,6 +39,9 @@ pub struct ExportArguments {
     /// Format of the export.
     #[arg(long, value_enum, default_value_t = ExportFormat::Jsonl)]
     format: ExportFormat,
+    /// With --format csv: leave out the last column, which has the encryption context.
+    #[arg(long)]
+    without_context: bool,
     #[command(flatten)]
     filter: FilterArguments,
     #[command(flatten)]
@@ -110,12 +113,19 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
 }
 
 pub async fn export(arguments: ExportArguments) -> Result<()> {
-    let ExportArguments { format, filter, time, source, files } = arguments;
+    let ExportArguments { format, without_context, filter, time, source, files } = arguments;
+    ensure!(
+        !without_context || format == ExportFormat::Csv,
+        "--without-context needs --format csv"
+    );
     let search = Search { oldest_first: true, ..time.into_search(filter_of(filter, &source))? };
     let (mut source, mut out) = (source.open(&files).await?, BufWriter::new(std::io::stdout()));
     match format {
         ExportFormat::Jsonl => {}
         ExportFormat::Cloudtrail => write!(out, "{{\"Records\":[")?,
+        ExportFormat::Csv if without_context => {
+            write!(out, "{}\r\n", csv::header_without_context())?
+        }
         ExportFormat::Csv => write!(out, "{}\r\n", csv::HEADER)?,
     }
     let (has_id, mut has_found) = (search.filter.id.is_some(), false);
@@ -125,6 +135,9 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
             ExportFormat::Jsonl => writeln!(out, "{}", escape_invisible(line)),
             ExportFormat::Cloudtrail => {
                 write!(out, "{separator}\n{}", escape_invisible(line))
+            }
+            ExportFormat::Csv if without_context => {
+                write!(out, "{}\r\n", csv::line_without_context(line))
             }
             ExportFormat::Csv => write!(out, "{}\r\n", csv::line(line)),
         }?)
