@@ -278,6 +278,23 @@ def test_only_the_profiles_cas_count_for_its_own_endpoint(machine, tmp_path):
     assert done.returncode == 1 and b"TLS handshake" in done.stderr
 
 
+@pytest.mark.parametrize(
+    ("value", "bundle", "error"),
+    [
+        ("false", "company", b""),
+        ("true", "system", b""),
+        ("true", "company", b"TLS handshake"),
+        ("true", "gone", b"read ca_bundle"),
+        ("yes", "system", b"must be true or false"),
+    ],
+)
+def test_a_variable_excludes_the_systems_cas(machine, tmp_path, value, bundle, error):
+    settings = default(f"ca_bundle = {{folder}}/{bundle}.pem") | NAMED | variables_of("tls")
+    shell = Shell(machine, tmp_path, **settings, KEYSTEAD_CA_BUNDLE_ONLY=value)
+    done = shell.run(binary(), "key list")
+    assert done.returncode == (1 if error else 0) and error in done.stderr, done.stderr
+
+
 def test_migrate_reads_the_source_in_the_region_of_the_cluster(machine, tmp_path):
     files = default(STORE, OTHER_REGION, COMPANY_CA) | {"credentials": profile_of("tls", "old")}
     shell = Shell(machine, tmp_path, **files, **key_of("near"))

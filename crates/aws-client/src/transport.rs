@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use http::uri::Scheme;
 use http::{Request, Response, Uri, header};
@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::profile_folder;
 use crate::profile_setting::Setting;
 use crate::settings;
-use crate::shared_files::expand_home;
+use crate::shared_files::{expand_home, variable};
 use crate::warning::warn;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -169,9 +169,11 @@ pub fn json_string_field<'a>(value: &'a Value, name: &str) -> &'a str {
 
 /// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else those in the
 /// profile's `ca_bundle`, or else the system's. A `ca_bundle` that may be meant for other servers
-/// than `endpoint` adds to the system's CAs instead of replacing them.
+/// than `endpoint` adds to the system's CAs instead of replacing them, unless
+/// `KEYSTEAD_CA_BUNDLE_ONLY` is true.
 pub fn tls_config(endpoint: &Uri) -> Result<ClientConfig> {
-    let is_for_all_servers = is_ca_bundle_binding() && profile_folder::selected().is_none();
+    let is_for_all_servers =
+        excludes_system_cas()? || (is_ca_bundle_binding() && profile_folder::selected().is_none());
     if !is_for_all_servers && !is_endpoint_of_profile(endpoint)? {
         return tls_config_with_system_cas();
     }
@@ -193,6 +195,14 @@ pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
         Err(error) => warn(&format!("only the system's CAs are trusted: {error:#}")),
     }
     Ok(trusted_cas::client_config(roots)?)
+}
+
+fn excludes_system_cas() -> Result<bool> {
+    match variable("KEYSTEAD_CA_BUNDLE_ONLY").as_deref() {
+        Some("true") => Ok(true),
+        Some("false") | None => Ok(false),
+        Some(_) => bail!("KEYSTEAD_CA_BUNDLE_ONLY must be true or false"),
+    }
 }
 
 fn is_ca_bundle_binding() -> bool {
