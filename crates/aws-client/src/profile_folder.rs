@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::warning::warn;
 
@@ -22,11 +23,16 @@ const COMPETING_VARIABLES: [&str; 4] =
     ["AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_PROFILE"];
 
 static SELECTED: OnceLock<Option<String>> = OnceLock::new();
+/// Whether the command has `--profile`.
+static HAS_OPTION: AtomicBool = AtomicBool::new(false);
 
 /// Selects the folder that `--profile` names, or without that option the folder of the variable.
 pub(crate) fn select(option: Option<&str>) -> Option<&'static str> {
     let selected = SELECTED.get_or_init(|| match option {
-        Some(name) => is_folder(name).then(|| name.to_owned()),
+        Some(name) => {
+            HAS_OPTION.store(true, Ordering::Relaxed);
+            is_folder(name).then(|| name.to_owned())
+        }
         None => of_variable().inspect(|_| warn_of_competing_variables()),
     });
     selected.as_deref()
@@ -39,6 +45,11 @@ pub(crate) fn selected() -> Option<&'static str> {
 /// Returns the folder of this command, also if the command calls no API of AWS.
 pub fn current() -> Option<PathBuf> {
     SELECTED.get().cloned().unwrap_or_else(of_variable).map(PathBuf::from)
+}
+
+/// Returns the folder of this command, if the variable names it and no option does.
+pub(crate) fn implied() -> Option<String> {
+    of_variable().filter(|_| !HAS_OPTION.load(Ordering::Relaxed))
 }
 
 /// Whether the selected folder replaces this variable.
@@ -60,7 +71,8 @@ fn is_folder(name: &str) -> bool {
     name.contains('/') && Path::new(name).join(CONFIG_FILE).exists()
 }
 
-fn of_variable() -> Option<String> {
+/// Returns the folder that the variable names. An empty value names none.
+pub fn of_variable() -> Option<String> {
     std::env::var(VARIABLE).ok().filter(|folder| !folder.is_empty())
 }
 

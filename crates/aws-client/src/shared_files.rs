@@ -38,6 +38,11 @@ impl SharedFiles {
         Self::parse(&config, &credentials)
     }
 
+    /// Reads only the profile in a folder.
+    pub(crate) fn of_folder(folder: &str) -> Result<Self> {
+        Self::parse("", "").with_folder(folder)
+    }
+
     /// Adds the profile in a folder, with the folder's path as its name.
     fn with_folder(mut self, folder: &str) -> Result<Self> {
         let path = Path::new(folder).join(profile_folder::CONFIG_FILE);

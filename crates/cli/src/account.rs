@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::output::{self, print_line};
+use crate::profile_conflict;
 use crate::secret::eprint_line;
 
 /// `keystead account`
@@ -123,6 +124,7 @@ pub fn print_root_access_keys(accounts: &[NewAccount]) -> Result<()> {
 
 /// Prints the access key of a new account's root user, as shell `export` commands.
 pub fn print_root_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
+    profile_conflict::warn_of_overridden_access_key();
     // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));
     print_line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;

@@ -14,6 +14,7 @@ use keystead_types::Region;
 use crate::output::OutputFormat;
 use crate::packaged_service::is_installed;
 use crate::prepared::operator_profile;
+use crate::profile_conflict;
 use crate::secret::warn;
 
 /// The default data directory of `keystead dev`.
@@ -102,6 +103,7 @@ impl NodeArguments {
                 )]);
             }
         }
+        profile_conflict::confirm(self.address.as_deref())?;
         Ok(Some(folder))
     }
 

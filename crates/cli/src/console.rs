@@ -18,6 +18,7 @@ use keystead_types::AccountId;
 
 use crate::arguments::RegionArguments;
 use crate::output::{print_escaped, print_line};
+use crate::profile_conflict;
 use crate::secret::{eprint_line, harden_process};
 use crate::signals;
 
@@ -50,8 +51,11 @@ pub async fn run(arguments: ConsoleArguments) -> Result<()> {
     harden_process();
     let ConsoleArguments { listen, endpoint_url, account, mut node } = arguments;
     let profile = node.profile().map(str::to_owned);
-    let (stopped, region) = (signals::listen()?, node.region_name());
+    let region = node.region_name();
     settings::select(profile.as_deref(), Some(&region));
+    // Even with `--endpoint-url`, the console calls the profile's cluster as its operator.
+    profile_conflict::confirm(None)?;
+    let stopped = signals::listen()?;
     if keystead_aws_client::profile_folder::current().is_none() {
         node.clear_profile();
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_access::lasting_token;
-use keystead_aws_client::{Client, Credentials};
+use keystead_aws_client::{Client, Credentials, profile_folder};
 use keystead_config::{ExternalConfig, declared, parse_address};
 use keystead_node::dev::{self, Addresses, DevConfig, DevKmip, seed};
 use keystead_node::signals::ShutdownSignals;
@@ -258,7 +258,10 @@ fn print_shell_exports(
         ("AWS_ENDPOINT_URL_CLOUDTRAIL", &endpoint),
     ];
     let of_kmip = of_kmip.iter().flatten().map(|(name, value)| (*name, value.as_str()));
-    for (name, value) in exports.into_iter().chain(of_kmip) {
+    // A profile's folder would override all these variables. The line is an export like the others,
+    // because scripts take only such lines.
+    let no_profile = (profile_folder::VARIABLE, "");
+    for (name, value) in exports.into_iter().chain(of_kmip).chain([no_profile]) {
         ensure!(!value.contains('\''), "{name} contains a quote and cannot be pasted");
         print_line(&format!("export {name}='{value}'"))?;
     }

@@ -46,6 +46,7 @@ mod packaged_service;
 mod platform;
 mod prepare;
 mod prepared;
+mod profile_conflict;
 mod recover;
 mod region;
 mod repair;

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, print_line};
+use crate::profile_conflict;
 
 const LOST_KEY_ADVICE: &str = "If `keystead service list` shows a new access key, nobody has seen \
     its secret: replace it with `keystead service delete-key` and `keystead service new-key`";
@@ -96,6 +97,7 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
 }
 
 fn print_access_key(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {
+    profile_conflict::warn_of_overridden_access_key();
     print_line(&format!("The access key of {service}, which is shown only once:"))?;
     print_line(&format!("export AWS_ACCESS_KEY_ID='{}'", key.access_key_id))?;
     print_line(&format!("export AWS_SECRET_ACCESS_KEY='{}'", key.secret_access_key))

@@ -12,6 +12,7 @@ use keystead_aws_client::{Client, endpoints, json_string_field, sts};
 
 use crate::arguments::ProfileArguments;
 use crate::output;
+use crate::profile_conflict;
 use crate::secret::eprint_line;
 
 /// The timeout for asking a node whether the token needs a proof.
@@ -38,6 +39,7 @@ pub struct TokenArguments {
 
 pub async fn run(arguments: TokenArguments) -> Result<()> {
     arguments.profile.select();
+    profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
     let endpoint = match arguments.endpoint_url {
         None => endpoints::of_separate_sts().await?.map(|url| url.to_string()),
         given => given,

@@ -85,6 +85,7 @@ def cluster(folder):
 def test_up_prints_what_a_shell_needs(cluster):
     exports = cluster.up()
     assert exports["AWS_ENDPOINT_URL_KMS"] == f"http://127.0.0.1:{cluster.port}"
+    assert exports["KEYSTEAD_PROFILE"] == ""
     blob = seal(cluster.client(exports))
     assert all(opens(cluster.client(exports, node), blob) for node in (1, 2, 3))
     status = cluster.done("status")

@@ -6,6 +6,7 @@ use keystead_aws_client::{Client, settings};
 
 use crate::arguments::ProfileArguments;
 use crate::output::OutputFormat;
+use crate::profile_conflict;
 use crate::secret::warn;
 
 #[derive(Args)]
@@ -20,6 +21,7 @@ pub(super) struct EndpointArguments {
 impl EndpointArguments {
     pub async fn connect(&self) -> Result<Client> {
         self.profile.select();
+        profile_conflict::confirm(self.endpoint_url.as_deref())?;
         let client = Client::from_environment(self.endpoint_url.as_deref()).await?;
         if self.endpoint_url.is_none()
             && let Ok(url) = std::env::var("AWS_ENDPOINT_URL_IAM")

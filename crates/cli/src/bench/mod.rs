@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::arguments::ProfileArguments;
 use crate::output::OutputFormat;
+use crate::profile_conflict;
 use crate::secret::eprint_line;
 use crate::signals;
 use load::Load;
@@ -63,6 +64,7 @@ pub struct BenchArguments {
 
 pub async fn run(arguments: BenchArguments) -> Result<()> {
     arguments.profile.select();
+    profile_conflict::confirm(arguments.endpoint_url.first().map(String::as_str))?;
     if arguments.operation == Operation::GenerateDataKey && arguments.bytes > MAX_DATA_KEY_BYTES {
         bail!("--bytes: a data key has at most {MAX_DATA_KEY_BYTES} bytes");
     }

@@ -17,6 +17,7 @@ use crate::arguments::{ProfileArguments, parse_pair, to_context};
 use crate::input_file::{self, named};
 use crate::output::escape_controls;
 use crate::output_file::{OutputFile, is_standard_output};
+use crate::profile_conflict;
 use crate::secret::eprint_line;
 use crate::signals;
 
@@ -78,6 +79,7 @@ struct CommonArguments {
 pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
     let EncryptArguments { file, keys, context, sign, out, common } = arguments;
     common.profile.select();
+    profile_conflict::confirm(common.endpoint_url.as_deref())?;
     let out = output_path(out, file.as_deref(), |file| file.with_added_extension(EXTENSION))?;
     ensure!(
         out.is_some() || !stdout().is_terminal(),
@@ -98,6 +100,7 @@ pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
 pub async fn decrypt(arguments: DecryptArguments) -> Result<()> {
     let DecryptArguments { file, keys, context, out, common } = arguments;
     common.profile.select();
+    profile_conflict::confirm(common.endpoint_url.as_deref())?;
     let out = output_path(out, file.as_deref(), |file| match file.extension() {
         Some(extension) if extension == EXTENSION => file.with_extension(""),
         _ => file.with_added_extension("decrypted"),

@@ -19,7 +19,7 @@ use crate::arguments::{AdminKeyArguments, ProfileArguments, parse_pair};
 use crate::audit::usage;
 use crate::output::{self, OutputFormat};
 use crate::secret::warn;
-use crate::{erasure, import, withdraw};
+use crate::{erasure, import, profile_conflict, withdraw};
 pub use list::{list_all_pages, list_pages_for};
 pub use policy::NewAccess;
 use state::KeyName;
@@ -140,13 +140,15 @@ impl KeyArguments {
 }
 
 pub async fn run(arguments: KeyArguments) -> Result<()> {
-    if arguments.is_for_operator() && arguments.endpoint_url.is_some() {
+    arguments.profile.select();
+    if !arguments.is_for_operator() {
+        profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
+    } else if arguments.endpoint_url.is_some() {
         warn([
             "--endpoint-url is not used: this command calls a node as its operator, and covers \
                only that node's Region; --address names another node",
         ]);
     }
-    arguments.profile.select();
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
     let json = arguments.output == OutputFormat::Json;
     match arguments.command {

@@ -24,6 +24,7 @@ use serde_json::json;
 
 use crate::arguments::ProfileArguments;
 use crate::output::{print_escaped, print_line, print_table};
+use crate::profile_conflict;
 use crate::secret::{self, confirm};
 use existing::ExistingKeys;
 use plan::{Action, Step};
@@ -95,6 +96,7 @@ pub struct MigrateArguments {
 
 pub async fn run(arguments: MigrateArguments) -> Result<()> {
     arguments.profile.select();
+    profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
     let MigrateArguments { from, from_profile, from_region, keys, .. } = &arguments;
     if let Some(address) = &arguments.from_kmip {
         let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;

@@ -22,6 +22,7 @@ use keystead_types::tang::MachineName;
 
 use crate::arguments::ProfileArguments;
 use crate::output::OutputFormat;
+use crate::profile_conflict;
 use addresses::Addresses;
 use binding::BaseUrl;
 
@@ -117,6 +118,7 @@ pub async fn run(TangArguments { endpoints, profile, command }: TangArguments) -
     profile.select();
     let client = async || {
         ensure!(endpoints.len() <= 1, "only `keystead tang serve` takes several endpoints");
+        profile_conflict::confirm(endpoints.first().map(String::as_str))?;
         Client::from_environment(endpoints.first().map(String::as_str)).await
     };
     match command {
