@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use keystead_crypto::seal::passphrase::without_mark;
 use keystead_crypto::seal::shares::Share;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_lifecycle::seals::{AutomaticSeals, SecretCollector, SecretError};
@@ -130,24 +131,33 @@ pub fn ask_optional_secret(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     if stdin().is_terminal() {
         let typed =
             rpassword::prompt_password(escape_controls(prompt)).context("ask for a secret")?;
-        return Ok(Some(Zeroizing::new(typed)));
+        return Ok(Some(secret_in_line(&Zeroizing::new(typed))));
     }
     for line in stdin().lock().lines() {
         let line = Zeroizing::new(line.context("read a secret")?);
-        // A passphrase that was set from a pipe may have a byte order mark as its first character.
-        let unmarked = line.trim_start_matches('\u{feff}');
-        if !unmarked.trim().is_empty() {
-            let secret = if Share::parse(unmarked).is_ok() { unmarked } else { &line };
-            return Ok(Some(Zeroizing::new(secret.trim_end_matches('\r').to_owned())));
+        if !without_mark(&line).trim().is_empty() {
+            return Ok(Some(secret_in_line(&line)));
         }
     }
     Ok(None)
 }
 
+/// A share loses its byte order mark here. A passphrase keeps it, because an old seal may need it,
+/// and a node of 0.5.0 or earlier tries only the form that it gets.
+fn secret_in_line(line: &str) -> Zeroizing<String> {
+    let unmarked = without_mark(line);
+    let secret = if Share::parse(unmarked).is_ok() { unmarked } else { line };
+    Zeroizing::new(secret.trim_end_matches('\r').to_owned())
+}
+
 /// Prompts for a new passphrase, twice if there is a terminal.
 pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
     let passphrase = ask_secret("New passphrase: ")?;
-    if stdin().is_terminal() && *ask_secret("Repeat the passphrase: ")? != *passphrase {
+    let bare = without_mark(&passphrase);
+    if bare.trim() != bare {
+        warn(["the new passphrase begins or ends with a space, which is a part of it"]);
+    }
+    if stdin().is_terminal() && without_mark(&ask_secret("Repeat the passphrase: ")?) != bare {
         bail!("the entries do not match; nothing was changed");
     }
     Ok(passphrase)

@@ -7,6 +7,7 @@ use std::io::{IsTerminal, stdin};
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use keystead_crypto::seal::passphrase::without_mark;
 use keystead_crypto::seal::{Seal, SealKind, file};
 use keystead_crypto::{Key32, random};
 use keystead_node::setup::read_join_credential;
@@ -326,7 +327,7 @@ fn random_secret(encoding: &impl Engine) -> Result<Secret> {
 fn ask_for_access_key(owner: &str, prompts: &mut dyn Prompts) -> Result<AccessKey> {
     let mut ask = |part: &str| {
         let typed = prompts.secret(&format!("{part} for {owner}: "))?;
-        let typed = typed.trim();
+        let typed = without_mark(&typed).trim();
         ensure!(
             !typed.is_empty() && !typed.contains(char::is_control),
             "the access key for {owner} is empty, or has a control character"

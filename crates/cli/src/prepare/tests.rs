@@ -146,6 +146,14 @@ fn the_steps_for_a_new_machine_name_only_that_machine() {
 }
 
 #[test]
+fn stray_spaces_do_not_change_the_passphrase_of_the_next_kit() {
+    let laptop = Laptop::new();
+    laptop.prepare_production();
+    laptop.run(&format!("~/next {KIT}"), &[format!(" {PASSPHRASE}  ").as_str()]).unwrap();
+    assert_eq!(laptop.open("next/machines/a.example").passphrase.as_str(), PASSPHRASE);
+}
+
+#[test]
 fn only_the_passphrase_opens_an_intact_kit() {
     let laptop = Laptop::new();
     let member = laptop.prepare_production().member;

@@ -98,8 +98,8 @@ pub fn read<T: Contents>(
         check_value: envelope.check_value,
         ciphertext: envelope.wrapped_key,
     };
-    let passphrase = ask("Passphrase: ")?;
-    let seal = match passphrase::open(&passphrase, &wrapped) {
+    let typed = ask("Passphrase: ")?;
+    let (seal, passphrase) = match passphrase::find_form(&typed, &wrapped) {
         Err(SealError::WrongPassphrase(_)) => bail!("this is not the passphrase of {name}"),
         opened => opened?,
     };

@@ -30,6 +30,8 @@ const MAX_ITERATIONS: u32 = 20_000_000;
 const SALT_LEN: usize = 16;
 /// The FIPS module approves PBKDF2 for a passphrase of so many bytes.
 const MIN_PBKDF2_LEN: usize = 14;
+/// Some editors and shells put this invisible character before a text.
+const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 #[derive(Clone, Copy)]
 enum Derivation {
@@ -50,11 +52,21 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
 }
 
 /// Creates a seal with PBKDF2 if this node or one of the `existing` seals shows that FIPS 140
-/// matters. Else it uses Argon2id, which resists guessing better.
+/// matters. Else it uses Argon2id, which resists guessing better. A byte order mark is dropped.
 pub fn create_beside(existing: &[WrappedRootKey], passphrase: &str) -> Result<Seal, SealError> {
     let has_pbkdf2 = existing.iter().any(|root| uses_pbkdf2(&root.seal_id, &root.parameters));
     let needs_approval = fips::IS_BUILD || fips::refuses_unapproved() || has_pbkdf2;
-    create_with(if needs_approval { PBKDF2 } else { ARGON2ID }, passphrase)
+    let derivation = if needs_approval { PBKDF2 } else { ARGON2ID };
+    match create_with(derivation, without_mark(passphrase)) {
+        // Releases up to 0.5.0 accept a passphrase that is long enough only with its mark.
+        Err(SealError::WeakPassphrase(_)) => create_with(derivation, passphrase),
+        created => created,
+    }
+}
+
+/// Removes the byte order marks at the start of a secret.
+pub fn without_mark(secret: &str) -> &str {
+    secret.trim_start_matches(BYTE_ORDER_MARK)
 }
 
 fn create_with(derivation: Derivation, passphrase: &str) -> Result<Seal, SealError> {
@@ -71,8 +83,51 @@ fn create_with(derivation: Derivation, passphrase: &str) -> Result<Seal, SealErr
     Ok(Seal::new(SealKind::Passphrase, derivation.encode(&salt), key)?)
 }
 
-/// Recreates the seal of a wrapped root key from the passphrase. Takes as long as [`create`].
+/// Recreates the seal of a wrapped root key from the passphrase. The exact passphrase takes as long
+/// as [`create`], and a wrong one about four times as long.
 pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
+    find_form(passphrase, sealed).map(|(seal, _)| seal)
+}
+
+/// Like [`open`], but also returns the form of the passphrase that fits. Create further seals from
+/// that form, so that a stray space does not become a part of their passphrase.
+pub fn find_form(
+    passphrase: &str,
+    sealed: &WrappedRootKey,
+) -> Result<(Seal, Zeroizing<String>), SealError> {
+    for form in forms(passphrase) {
+        match open_exactly(&form, sealed) {
+            Err(SealError::WrongPassphrase(_)) => {}
+            opened => return opened.map(|seal| (seal, form)),
+        }
+    }
+    Err(SealError::WrongPassphrase(sealed.seal_id.clone()))
+}
+
+/// Returns the forms in which a passphrase may have been set, the likeliest first. Releases up to
+/// 0.5.0 kept a byte order mark, and `echo TEXT | keystead` on Windows appends a space.
+fn forms(passphrase: &str) -> Vec<Zeroizing<String>> {
+    let bare = without_mark(passphrase);
+    let trimmed = bare.trim();
+    let mut distinct = Vec::new();
+    for parts in [
+        ["", bare, ""],
+        ["", passphrase, ""],
+        [BYTE_ORDER_MARK, bare, ""],
+        ["", trimmed, ""],
+        ["", trimmed, " "],
+        [BYTE_ORDER_MARK, trimmed, ""],
+        [BYTE_ORDER_MARK, trimmed, " "],
+    ] {
+        let form: Zeroizing<String> = Zeroizing::new(parts.concat());
+        if !distinct.contains(&form) {
+            distinct.push(form);
+        }
+    }
+    distinct
+}
+
+fn open_exactly(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
     let (derivation, salt) = Derivation::decode(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);
@@ -157,6 +212,49 @@ mod tests {
     use super::*;
     use crate::keyring::RootKey;
     use keystead_types::ClusterId;
+
+    const TEXT: &str = "open sesame, please";
+    const CHEAP: Derivation = Derivation::Pbkdf2 { iterations: 1000 };
+
+    fn wrap(seal: Result<Seal, SealError>) -> WrappedRootKey {
+        seal.unwrap().wrap(&RootKey::generate().unwrap(), ClusterId::new([1; 16])).unwrap()
+    }
+
+    #[test]
+    fn a_mark_and_a_last_space_do_not_matter_when_opening() {
+        let texts = [("", ""), ("", " "), (BYTE_ORDER_MARK, ""), (BYTE_ORDER_MARK, " ")]
+            .map(|(start, end)| format!("{start}{TEXT}{end}"));
+        for set in &texts {
+            let sealed = wrap(create_with(CHEAP, set));
+            for given in &texts {
+                assert_eq!(find_form(given, &sealed).unwrap().1.as_str(), set.as_str());
+                let wrong = open(&given.replace(", ", ","), &sealed);
+                assert!(matches!(wrong, Err(SealError::WrongPassphrase(_))));
+            }
+        }
+    }
+
+    #[test]
+    fn every_passphrase_opens_as_it_was_set() {
+        for (start, end) in [("\u{feff}\u{feff}", ""), ("\u{feff} ", "\t"), (" ", "  ")] {
+            let text = format!("{start}{TEXT}{end}");
+            assert!(open(&text, &wrap(create_with(CHEAP, &text))).is_ok(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_seal_drops_the_mark_and_keeps_a_space() {
+        let sealed = wrap(create(&format!("{BYTE_ORDER_MARK}{TEXT} ")));
+        assert!(open_exactly(&format!("{TEXT} "), &sealed).is_ok());
+    }
+
+    #[test]
+    fn a_mark_still_counts_for_the_minimum_length() {
+        let (existing, short) = ([wrap(create_with(CHEAP, TEXT))], &TEXT[..MIN_PBKDF2_LEN - 1]);
+        assert!(create_beside(&existing, short).is_err());
+        let sealed = wrap(create_beside(&existing, &format!("{BYTE_ORDER_MARK}{short}")));
+        assert!(open(short, &sealed).is_ok());
+    }
 
     #[test]
     fn pbkdf2_has_its_documented_parameters_and_key() {
