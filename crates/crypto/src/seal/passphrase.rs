@@ -127,7 +127,8 @@ fn forms(passphrase: &str) -> Vec<Zeroizing<String>> {
     distinct
 }
 
-fn open_exactly(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
+/// Like [`open`], but adds or removes no byte order mark and no space.
+pub fn open_exactly(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
     let (derivation, salt) = Derivation::decode(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);

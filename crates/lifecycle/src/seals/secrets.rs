@@ -71,7 +71,7 @@ pub struct SecretCollector {
 
 impl SecretCollector {
     /// Tries to open a seal of `roots` with a passphrase or one more share. This may take about
-    /// 0.1 s per seal. Returns the progress, and the seal once it is open.
+    /// a second per seal. Returns the progress, and the seal once it is open.
     ///
     /// # Errors
     /// See [`SecretError`]. A wrong share does not discard the earlier ones.
@@ -149,6 +149,10 @@ fn open_with_passphrase(
     text: &str,
     roots: &[WrappedRootKey],
 ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
+    // Each further form costs a derivation, which would only delay the error for a mistyped share.
+    let is_mistyped_share =
+        looks_like_share(text) && roots.iter().any(|root| text.contains(root.seal_id.as_str()));
+    let open = if is_mistyped_share { passphrase::open_exactly } else { passphrase::open };
     let mut failure = SecretError::NoPassphraseSeal;
     let is_passphrase = |root: &&WrappedRootKey| {
         SealKind::from_seal_id(&root.seal_id) == Some(SealKind::Passphrase)
@@ -157,7 +161,7 @@ fn open_with_passphrase(
     // The passphrase of an approved seal must not reach Argon2id.
     roots.sort_by_key(|root| root.unapproved_service().is_some());
     for root in roots {
-        match passphrase::open(text, root) {
+        match open(text, root) {
             Ok(seal) => {
                 return Ok((UnsealProgress::without_shares(root.seal_id.clone()), Some(seal)));
             }
