@@ -266,6 +266,7 @@ run_pytest() {
 CONFORMANCE=(
   api access identity cli server key_stores clients/sdks protocols/{grpc,xks}
   audit seals/test_credential_seal.py upgrades/test_{data_folders,frozen_archives_and_transit,frozen_trails_and_files}.py
+  upgrades/test_frozen_stored_keys_and_operators.py
 )
 
 # has_commit COMMIT: whether this clone has it. A shallow clone or an archive does not.

@@ -64,7 +64,9 @@ def use_transit(world):
     transit.write("keys/own")
     ciphertexts = migrate_from_vault(world) | {"own": []}
     for name, items in ciphertexts.items():
-        items += encrypt_with_two_versions(transit, name, [{}, *BINDINGS])
+        needs_context = VAULT_KEYS.get(name, {}).get("derived")
+        bindings = BINDINGS if needs_context else [{}, *BINDINGS]
+        items += encrypt_with_two_versions(transit, name, bindings)
     transit.write("keys/signing", type="ecdsa-p256")
     transit.write("keys/mac", type="hmac", key_size=32)
     signatures = {
@@ -91,7 +93,7 @@ def migrate_from_vault(world):
         for name, options in VAULT_KEYS.items():
             bao.write(f"keys/{name}", exportable=True, **options)
             ciphertexts[name] = encrypt_with_two_versions(bao, name, BINDINGS)
-        source = "--from", bao.address, "--from-transit", "transit"
+        source = "--from", bao.address, "--from-transit", "transit", "--give-up-convergence"
         run_as(world, "root", "migrate", *source, "--yes", VAULT_TOKEN=bao.token)
     return ciphertexts
 

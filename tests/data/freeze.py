@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and tests/ in PYTHONPATH.
+Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and tests/ and fuzz/ in PYTHONPATH.
 """
 
 import contextlib
@@ -18,11 +18,15 @@ import time
 from data import additions
 from data import additions_0_3
 from data import additions_0_4
+from data import additions_0_5
+from data import additions_0_5_operators
 from data import answers
 from data import identities
 from data.additions import MESSAGE
 from data.additions_0_3 import AUDITOR, FILES
 from data.additions_0_4 import ARCHIVE
+from data.additions_0_5 import KMIP
+from data.additions_0_5_operators import PREPARED
 from data.backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.hazmat.primitives import hashes
@@ -40,7 +44,7 @@ PEER, PEER_PORT = "eu-west-1", 29480
 SERVICE = "s3.amazonaws.com"
 BACKUP = "backup.keystead"
 PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP, TOKENS)
-PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES, ARCHIVE)
+PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES, ARCHIVE, KMIP, PREPARED)
 CONFIGURATION = """\
 region = "{region}"
 name = "node"
@@ -129,8 +133,12 @@ def main(program, name):
     with tempfile.TemporaryDirectory() as folder:
         world = World(program, pathlib.Path(folder))
         try:
+            admin = additions_0_5_operators.prepare(world)
+            add_tables(world.folder, {"admin": admin, "kmip": additions_0_5.kmip_settings(ACCOUNT)})
+            world.restart()
             # These come first, so that the new root key wraps their keys again.
             transit = additions_0_4.use_transit(world)
+            stored = additions_0_5.add_keys(world, transit["token"])
             usage = additions_0_4.count_uses(world)
             before_root_rotation = additions_0_4.mark_time(world)
             shares = change_roots(world)
@@ -147,9 +155,11 @@ def main(program, name):
             added = additions.add_all(world)
             additions_0_3.keep_claims(world)
             files = additions_0_3.encrypt_files(world)
+            tokens = additions_0_5.issue_tokens(world)
+            operators = additions_0_5_operators.limit_operators(world, shares)
             ask_of_all(world)
             await_erasure(world)
-            expected = added | {
+            expected = added | stored | {
                 "account": ACCOUNT,
                 "region": REGION,
                 "callers": world.callers,
@@ -161,6 +171,8 @@ def main(program, name):
                 "files": files,
                 "transit": transit,
                 "usage": usage,
+                "tokens": tokens,
+                "operators": operators,
                 "before_root_rotation": before_root_rotation,
                 "answers": list(world.answered()),
                 "proofs": additions_0_3.audit(world),
@@ -177,16 +189,21 @@ def main(program, name):
 def start(program, folder, region, port, tables=None):
     """A new node; gives the access key of its account, and the process."""
     ports = {"port": port, "operations": port + 2, "regions": port + 4}
-    text = CONFIGURATION.format(region=region, **ports)
-    for name, section in (tables or {}).items():
+    (folder / "keystead.toml").write_text(CONFIGURATION.format(region=region, **ports))
+    add_tables(folder, tables or {})
+    printed = run(program, folder, "cluster", "init", "--account", ACCOUNT)
+    access_key = exported(printed)
+    return access_key, serve(program, folder)
+
+
+def add_tables(folder, tables):
+    text = (folder / "keystead.toml").read_text()
+    for name, section in tables.items():
         is_list = isinstance(section, list)
         [table] = section if is_list else [section]
         text += f"[[{name}]]\n" if is_list else f"[{name}]\n"
         text += "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
     (folder / "keystead.toml").write_text(text)
-    printed = run(program, folder, "cluster", "init", "--account", ACCOUNT)
-    access_key = exported(printed)
-    return access_key, serve(program, folder)
 
 
 def serve(program, folder, **variables):
@@ -421,8 +438,8 @@ def pack(folder, archive):
         return member
 
     # It must name no path of this machine.
-    configuration = folder / "keystead.toml"
-    configuration.write_text(configuration.read_text().replace(f"{folder}/", ""))
+    for configuration in folder / "keystead.toml", *folder.glob(f"{PREPARED}/**/aws-config"):
+        configuration.write_text(configuration.read_text().replace(f"{folder}/", ""))
     with tarfile.open(archive, "w:gz") as packed:
         for name in PACKED:
             packed.add(folder / name, name, filter=clean)

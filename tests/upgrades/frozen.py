@@ -2,11 +2,13 @@
 
 import datetime
 import os
+import shutil
 import time
 
 import pytest
 from data import answers, backends
 from support.archives import unpack
+from support.audit_trail import output
 from support.node import ROOT, Server
 
 ARCHIVES = sorted((ROOT / "tests" / "data").glob("*.tar.gz"))
@@ -51,6 +53,14 @@ class Found:
     def start(self):
         self.clients.clear()
         self.server.start()
+
+    def restore(self, source, *options):
+        """Loses the data directory and the audit trail, and starts the node from `source`."""
+        for directory in "data", "audit.json.d":
+            shutil.rmtree(self.folder / directory)
+        (self.folder / "audit.json").unlink()
+        output(self.server.run("backup", "restore", self.folder / source, "--yes", *options))
+        self.start()
 
     def stop(self):
         assert self.server.stop() == 0, self.server.output()

@@ -2,13 +2,12 @@
 
 import base64
 import json
-import shutil
 
 import pytest
 import urllib3
 from data.additions import MESSAGE
 from support.audit_answers import FAKETIME, shifted
-from support.audit_trail import keystead, output, parse_lines
+from support.audit_trail import keystead, parse_lines
 from support.node import clean_environment
 from upgrades.frozen import ARCHIVES, Found, has, outlives_a_restore
 
@@ -36,15 +35,6 @@ def then(today, clock):
     today.server.environment["KEYSTEAD_TEST_CLOCK_OFFSET"] = str(clock.file)
     clock.set(today.ago)
     return today
-
-
-def restore(found, source, *options):
-    """Loses the data directory and the audit trail, and starts the node from `source`."""
-    for directory in "data", "audit.json.d":
-        shutil.rmtree(found.folder / directory)
-    (found.folder / "audit.json").unlink()
-    output(found.server.run("backup", "restore", found.folder / source, "--yes", *options))
-    found.start()
 
 
 def post(found, route, body):
@@ -82,7 +72,7 @@ def test_the_lasting_token_opens_our_ciphertexts_and_vaults_until_its_access_key
 
 
 def test_the_archive_is_restored_across_the_rotation_of_the_root_key(then):
-    restore(then, "archive")
+    then.restore("archive")
     then.check(outlives_a_restore)
     check_transit(then)
     records = parse_lines((then.folder / "auditor/records.jsonl").read_text())
@@ -95,7 +85,7 @@ def test_the_archive_is_restored_across_the_rotation_of_the_root_key(then):
 
 def test_the_archive_is_restored_to_a_time_before_that_rotation(today):
     before = today.expected["before_root_rotation"]
-    restore(today, "archive", "--until", before["time"])
+    today.restore("archive", "--until", before["time"])
     assert today.client().list_keys()["Keys"] == before["keys"]
     check_transit(today)
     today.stop()
@@ -113,7 +103,7 @@ def test_a_node_continues_the_strict_archive(then):
     then.server.process.wait()
     # With no new base, the restore needs the segments of both programs.
     assert len(list(then.folder.glob("archive/*/bases/*"))) == 1
-    restore(then, "archive")
+    then.restore("archive")
     assert then.client().decrypt(CiphertextBlob=blob)["Plaintext"] == MESSAGE
     then.stop()
 
@@ -125,7 +115,7 @@ def test_the_uses_of_a_key_are_counted_as_they_were(then, source):
     if source == "data":
         then.start()
     else:
-        restore(then, source)
+        then.restore(source)
     usage = then.expected["usage"]
     variables = then.server.exports | then.expected["callers"]["root"]
     variables |= {"AWS_REGION": then.expected["region"]} | shifted(int(then.ago.total_seconds()))

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use super::authority::Authority;
 use super::*;
 use crate::prepared::certificates::verify;
-use crate::prepared::machine_folder::{MachineFolder, Role};
+use crate::prepared::machine_folder::{MachineFolder, MachineSecrets, Role};
 
 const PASSPHRASE: &str = "open sesame, please";
 const NEW: &str = "--region eu-central-1 --machines a.example,b.example,10.0.0.3";
@@ -311,4 +311,32 @@ fn the_profile_of_a_reader_has_the_role_and_no_other_secret() {
         laptop.assert_refused(&format!("~/next {kit} {more}"), &[PASSPHRASE], reason);
     }
     laptop.assert_refused(&format!("~/next {NEW} --reader carol"), &[], "cannot be used with");
+}
+
+/// The frozen certificates expire, so this test reads only the encrypted files.
+#[test]
+fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
+    fn decrypt<T: encrypted::Contents>(laptop: &Laptop, name: &str) -> T {
+        let path = laptop.path("prepared").join(name);
+        let passphrase = "the passphrase of the archive".to_owned();
+        encrypted::read::<T>(&path, |_| Ok(passphrase.into())).unwrap().contents
+    }
+
+    let laptop = Laptop::new();
+    let mut tar = std::process::Command::new("tar");
+    tar.args(["-xzf", "../../tests/data/7e81e49.tar.gz", "-C"]).arg(laptop.0.path());
+    assert!(tar.args(["prepared", "seal.key"]).status().unwrap().success());
+    let kit: Kit = decrypt(&laptop, "prod/recovery-kit.txt");
+    let seal_file = fs::read(laptop.path("seal.key")).unwrap();
+    assert_eq!(STANDARD.decode(&kit.member.seal_file.0).unwrap(), seal_file);
+
+    let machine: MachineSecrets = decrypt(&laptop, "prod/machines/localhost/secrets.enc");
+    let Role::Member(member) = &machine.role else { panic!("not a member") };
+    assert!(member.seal_file == kit.member.seal_file);
+    assert!(member.join_secret == kit.member.join_secret);
+    assert_eq!(machine.operator_ca, laptop.read("prepared/operators.pem"));
+    assert_eq!(machine.variables["AWS_SECRET_ACCESS_KEY"].0, "secret of the store");
+
+    let drill: MachineSecrets = decrypt(&laptop, "drill/machines/drill.example/secrets.enc");
+    assert!(matches!(drill.role, Role::Drill { .. }));
 }
