@@ -5,7 +5,7 @@
 Each history begins on three members of the release. They are upgraded one by one, the first on an
 empty disk, so that it applies the release's log from the start. After every batch of requests each
 member writes a backup with its own program. The backups must be equal. They hold the result of each
-recent request, so this compares outcomes too.
+recent request, so this compares outcomes too. From 0.5.0 on, a batch also has random_changes.py.
 
 Prints a line of figures for each release, and ends with status 1 if the members differ.
 """
@@ -13,6 +13,7 @@ Prints a line of figures for each release, and ends with status 1 if the members
 import argparse
 import json
 import random
+import shutil
 import sys
 from collections import Counter
 
@@ -20,15 +21,17 @@ from support.cluster import running
 from support.key_stores import ENDPOINT
 from support.node import OTHER_ACCOUNT, OTHER_REGION, REGION, eventually
 from support.regions import Connected
-from support.releases import RELEASES
+from support.releases import RELEASES, WITH_STORED_KEYS
 from support.sealing import unformed
 from support.xks_proxy import Proxy
+from upgrades import random_changes
 from upgrades.random_history import History
 from upgrades.random_requests import operations
 
 REQUESTS_PER_HISTORY = 12_500
 # The state forgets a result after ten minutes; a batch takes far less.
 BATCH = 1_250
+REQUESTS_PER_CHANGE = 3
 PATIENCE_SECONDS = 120
 INSTALLED = "keystead_raft_snapshots_installed_total"
 OPERATOR_COMMANDS = [
@@ -66,16 +69,19 @@ def differences(reader, first, second):
 class Run:
     """One history. `candidate` is the program to upgrade to; None stands for that under test."""
 
-    def __init__(self, cluster, peer, seed, candidate):
+    def __init__(self, cluster, peer, seed, candidate, changes):
         self.cluster, self.peer, self.candidate = cluster, peer, candidate
         listed = peer.nodes[0].client("iam", region=OTHER_REGION).list_policies(Scope="AWS")
         self.history = History(cluster, peer, seed, [one["Arn"] for one in listed["Policies"]])
         self.random, self.comparisons = self.history.random, 0
+        self.changes = changes
 
     def send(self, count):
         for sent in range(0, count, BATCH):
             self.operate()
-            self.history.send(min(BATCH, count - sent))
+            self.history.send(size := min(BATCH, count - sent))
+            if self.changes:
+                self.changes.send(size // REQUESTS_PER_CHANGE)
             self.compare()
 
     def operate(self):
@@ -106,8 +112,11 @@ class Run:
 
     def upgrade(self, node, settings, replay=False):
         assert node.stop() == 0, node.output()
-        node.program, node.own = self.candidate, settings
-        if replay:
+        node.program, node.own = self.candidate, node.own | settings
+        if replay and self.changes:
+            # The audit trail goes too, which leaves a gap to acknowledge.
+            shutil.rmtree(node.folder)
+        elif replay:
             node.empty()
         node.configure().start()
         self.cluster.settle()
@@ -141,29 +150,38 @@ class Run:
 
 def run(release, seed, requests, candidate=None):
     """One history with this many requests while the release is a member. Returns the Run."""
+    has_changes = release in WITH_STORED_KEYS
     with unformed() as cluster, running(region=OTHER_REGION, size=1) as peer:
         settings = {"xks_proxy": [Proxy(cluster.folder).setting(ENDPOINT)]}
         for node in cluster.nodes:
             node.program = release.program()
             node.own = settings if release.cluster_version >= 9 else {}
+            if has_changes:
+                node.own = settings | random_changes.settings(node)
         Connected(cluster.form(), peer).connect()
         first, second, third = cluster.nodes
-        this, tenth = Run(cluster, peer, seed, candidate), requests // 10
+        changes = random_changes.Changes(cluster, random.Random(seed)) if has_changes else None
+        this, tenth = Run(cluster, peer, seed, candidate, changes), requests // 10
 
         this.send(2 * tenth)
         this.upgrade(first, settings, replay=True)
         this.send(3 * tenth)
         this.lose_and_regain_the_peer(tenth)
         this.upgrade(second, settings)
+        if changes:
+            changes.acknowledge_gaps()
+            changes.go_through_dual_control()
+            Connected(cluster, peer).connect()
         this.send(requests - 6 * tenth)
         this.with_release = this.history.replies.copy()
+        this.changes_with_release = changes.outcomes.copy() if changes else Counter()
 
         # The log now has entries of both cluster versions, and one member applies it all again.
         this.upgrade(third, settings)
         this.send(tenth // 2)
         this.upgrade(second, settings, replay=True)
-        if this.history.findings:
-            raise DifferenceError("\n".join(this.history.findings[:20]))
+        if findings := this.history.findings + (changes.findings if changes else []):
+            raise DifferenceError("\n".join(findings[:20]))
         for node in cluster.nodes:
             assert " differs from " not in node.output(), node.last_words()
         return this

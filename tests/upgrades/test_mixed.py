@@ -5,7 +5,7 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 from support.node import ACCOUNT, eventually
-from support.releases import CLUSTER_VERSION, FIRST, RELEASES
+from support.releases import CLUSTER_VERSION, FIRST, LAST, RELEASES, WITH_STORED_KEYS
 from support.sealing import unformed
 from upgrades.mixed_runs import backups, differences, run
 
@@ -15,6 +15,11 @@ ROOT = f"arn:aws:iam::{ACCOUNT}:root"
 USER = f"arn:aws:iam::{ACCOUNT}:user/alice"
 GUEST = f"arn:aws:sts::{ACCOUNT}:federated-user/guest"
 OF_AWS = "arn:aws:iam::aws:policy/AdministratorAccess"
+SAMPLED = [pytest.param(release, marks=pytest.mark.slow) for release in RELEASES[:-1]]
+# Even a short history must have a success of each of these.
+COMMON_CHANGES = {"create token", "renew token", "revoke token", "declare mount", "remove mount"}
+COMMON_CHANGES |= {"rotate key", "set minimum", "retire version", "write KV", "KMIP CREATE"}
+COMMON_CHANGES |= {"KMIP DESTROY", "kmip enrol", "operator exclude"}
 
 
 def policy(*statements):
@@ -49,13 +54,14 @@ def upgrade(node, program=None, empty=False):
     node.cluster.settle()
 
 
-@pytest.mark.matrix
-@pytest.mark.parametrize("release", RELEASES, ids=str)
+@pytest.mark.parametrize("release", [*SAMPLED, LAST], ids=str)
 def test_a_random_history(release):
-    replies = run(release, seed=1, requests=1_200).with_release
+    history = run(release, seed=1, requests=1_200)
     for operation in ("CreateKey", "PutKeyPolicy", "CreateGrant"):
-        codes = {code for name, code in replies if name == operation}
+        codes = {code for name, code in history.with_release if name == operation}
         assert "OK" in codes and len(codes) > 2, f"the history proves little of {operation}"
+    if release in WITH_STORED_KEYS:
+        assert {kind for kind, is_done in history.changes_with_release if is_done} >= COMMON_CHANGES
 
 
 @pytest.fixture(scope="module")
