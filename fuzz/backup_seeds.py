@@ -103,7 +103,7 @@ def archives() -> Iterator[bytes]:
     """Names, and for each number of an operation two segments with an empty command of it."""
     yield f"segments/{0:016}/{5:020}-2-{7:016x}.segment".encode()
     yield f"archive-eu-west-1-00000000-0000-4000-8000-{0:012}-{0:016}".encode()
-    for field in range(16, 200):
+    for field in range(16, 256):
         tag = field << 3 | 2
         commands = bytes([4, 3, tag & 127 | 128, tag >> 7, 0])
         yield bytes([2, 0, 0, 0]) + commands + bytes([3, field, 1, 0]) + commands
