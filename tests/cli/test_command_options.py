@@ -12,19 +12,20 @@ def run(server, line, stdin="", **variables):
     return subprocess.run(command, env=server.shell(**variables), check=False, **how)
 
 
-def test_the_last_value_of_a_name_counts_for_small_data(server):
+def test_a_variable_allows_a_repeated_name_only_for_decryption(server):
     key = server.client().create_key()["KeyMetadata"]["KeyId"]
-    encrypted = run(server, f"key encrypt {key} --context a=1 --context a=2", "text")
-    decrypted = run(server, "key decrypt --context a=1 --context a=2", encrypted.stdout)
-    assert decrypted.stdout == "text", encrypted.stderr + decrypted.stderr
-    done = run(server, "key decrypt --context a=2 --context a=2", encrypted.stdout)
-    assert (done.stdout, done.stderr) == ("text", "")
-    assert all("--context has a twice" in one.stderr for one in (encrypted, decrypted))
+    ciphertext = run(server, f"key encrypt {key} --context a=2", "text").stdout
+    twice, allowed = "--context a=1 --context a=2", {"KEYSTEAD_DECRYPT_REPEATED_NAMES": "true"}
+    assert run(server, f"key decrypt {twice}", ciphertext, **allowed).stdout == "text"
+    assert run(server, f"key encrypt {key} {twice}", "text", **allowed).returncode == 1
 
 
-def test_a_name_has_one_value_in_the_context_of_a_file(server):
-    for command in "encrypt --key alias/a", "decrypt":
-        done = run(server, f"{command} --context a=1 --context a=2", "text")
+def test_a_name_of_the_context_has_one_value(server):
+    key = server.client().create_key()["KeyMetadata"]["KeyId"]
+    ciphertext = run(server, f"key encrypt {key} --context a=2 --context a=2", "text").stdout
+    assert run(server, "key decrypt --context a=2", ciphertext).stdout == "text"
+    for command in f"key encrypt {key}", "key decrypt", f"encrypt --key {key}", "decrypt":
+        done = run(server, f"{command} --context a=1 --context a=2", ciphertext)
         assert (done.returncode, done.stdout) == (1, "")
         assert "--context has a twice" in done.stderr
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read, Write, stdin, stdout};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_aws_client::{Client, ServiceError, json_string_field};
@@ -11,11 +11,12 @@ use keystead_crypto::blob::ParsedBlob;
 use keystead_crypto::spec::MAX_PLAINTEXT_LEN;
 use serde_json::json;
 
+use crate::arguments::to_context;
 use crate::output;
-use crate::secret::warn;
 
 /// Several times the longest ciphertext, in base64 and UTF-16.
 const MAX_CIPHERTEXT_BYTES: usize = 64 * 1024;
+const REPEATED_NAMES_VARIABLE: &str = "KEYSTEAD_DECRYPT_REPEATED_NAMES";
 
 pub(super) async fn encrypt(
     client: &Client,
@@ -23,7 +24,7 @@ pub(super) async fn encrypt(
     key: &str,
     context: Vec<(String, String)>,
 ) -> Result<()> {
-    let context = collect_context(context);
+    let context = to_context(context)?;
     let plaintext = read_stdin(MAX_PLAINTEXT_LEN + 1)?;
     if plaintext.len() > MAX_PLAINTEXT_LEN {
         let message = format!(
@@ -43,7 +44,7 @@ pub(super) async fn decrypt(
     key: Option<String>,
     context: Vec<(String, String)>,
 ) -> Result<()> {
-    let context = collect_context(context);
+    let context = context_for_decryption(context)?;
     let given = read_stdin(MAX_CIPHERTEXT_BYTES)?;
     ensure!(
         !keystead_esdk::is_message(&given),
@@ -78,14 +79,17 @@ fn read_stdin(max_bytes: usize) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The last value of a repeated name counts, because existing ciphertexts were encrypted with it.
-fn collect_context(pairs: Vec<(String, String)>) -> BTreeMap<String, String> {
-    let mut context = BTreeMap::<String, String>::new();
-    for (name, value) in pairs {
-        if context.get(&name).is_some_and(|earlier| *earlier != value) {
-            warn([format!("--context has {name} twice; only its last value is used")]);
-        }
-        context.insert(name, value);
+/// A context with two values for a name would also open what was encrypted for its last value
+/// alone. So, as in the transit API, the user must allow it.
+fn context_for_decryption(pairs: Vec<(String, String)>) -> Result<BTreeMap<String, String>> {
+    match std::env::var_os(REPEATED_NAMES_VARIABLE).unwrap_or_default().to_str() {
+        Some("true") => Ok(pairs.into_iter().collect()),
+        Some("false" | "") => to_context(pairs).map_err(|error| {
+            anyhow!(
+                "{error}; up to 0.4.0, `key encrypt` used only the last value. Pass only that \
+                 value, or set {REPEATED_NAMES_VARIABLE}=true"
+            )
+        }),
+        _ => bail!("{REPEATED_NAMES_VARIABLE} must be true or false"),
     }
-    context
 }
