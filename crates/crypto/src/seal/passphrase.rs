@@ -46,22 +46,24 @@ enum Derivation {
     },
 }
 
-/// Creates the seal of a new cluster from a passphrase. Takes some tenths of a second.
+/// Creates the seal of a new cluster from a passphrase, without its byte order mark. Takes some
+/// tenths of a second.
 pub fn create(passphrase: &str) -> Result<Seal, SealError> {
-    create_beside(&[], passphrase)
+    match create_beside(&[], without_mark(passphrase)) {
+        // Releases up to 0.5.0 accept a passphrase that is long enough only with its mark.
+        Err(SealError::WeakPassphrase(_)) => create_beside(&[], passphrase),
+        created => created,
+    }
 }
 
 /// Creates a seal with PBKDF2 if this node or one of the `existing` seals shows that FIPS 140
-/// matters. Else it uses Argon2id, which resists guessing better. A byte order mark is dropped.
+/// matters. Else it uses Argon2id, which resists guessing better.
+///
+/// A byte order mark is kept, so that the same input also unseals a member of 0.5.0.
 pub fn create_beside(existing: &[WrappedRootKey], passphrase: &str) -> Result<Seal, SealError> {
     let has_pbkdf2 = existing.iter().any(|root| uses_pbkdf2(&root.seal_id, &root.parameters));
     let needs_approval = fips::IS_BUILD || fips::refuses_unapproved() || has_pbkdf2;
-    let derivation = if needs_approval { PBKDF2 } else { ARGON2ID };
-    match create_with(derivation, without_mark(passphrase)) {
-        // Releases up to 0.5.0 accept a passphrase that is long enough only with its mark.
-        Err(SealError::WeakPassphrase(_)) => create_with(derivation, passphrase),
-        created => created,
-    }
+    create_with(if needs_approval { PBKDF2 } else { ARGON2ID }, passphrase)
 }
 
 /// Removes the byte order marks at the start of a secret.
@@ -95,7 +97,21 @@ pub fn find_form(
     passphrase: &str,
     sealed: &WrappedRootKey,
 ) -> Result<(Seal, Zeroizing<String>), SealError> {
-    for form in forms(passphrase) {
+    open_with_any(forms(passphrase), sealed)
+}
+
+/// Tries the forms that [`open`] tries and [`open_exactly`] does not.
+pub fn open_with_other_forms(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
+    let mut others = forms(passphrase);
+    others.retain(|form| form.as_str() != passphrase);
+    open_with_any(others, sealed).map(|(seal, _)| seal)
+}
+
+fn open_with_any(
+    candidates: Vec<Zeroizing<String>>,
+    sealed: &WrappedRootKey,
+) -> Result<(Seal, Zeroizing<String>), SealError> {
+    for form in candidates {
         match open_exactly(&form, sealed) {
             Err(SealError::WrongPassphrase(_)) => {}
             opened => return opened.map(|seal| (seal, form)),
@@ -104,8 +120,8 @@ pub fn find_form(
     Err(SealError::WrongPassphrase(sealed.seal_id.clone()))
 }
 
-/// Returns the forms in which a passphrase may have been set, the likeliest first. Releases up to
-/// 0.5.0 kept a byte order mark, and `echo TEXT | keystead` on Windows appends a space.
+/// Returns the forms in which a passphrase may have been set, the likeliest first. Some seals have
+/// kept a byte order mark, and `echo TEXT | keystead` on Windows appends a space.
 fn forms(passphrase: &str) -> Vec<Zeroizing<String>> {
     let bare = without_mark(passphrase);
     let trimmed = bare.trim();
@@ -244,16 +260,24 @@ mod tests {
     }
 
     #[test]
-    fn a_new_seal_drops_the_mark_and_keeps_a_space() {
+    fn a_first_seal_drops_the_mark_and_keeps_a_space() {
         let sealed = wrap(create(&format!("{BYTE_ORDER_MARK}{TEXT} ")));
         assert!(open_exactly(&format!("{TEXT} "), &sealed).is_ok());
     }
 
     #[test]
+    fn a_further_seal_keeps_the_mark_for_members_of_earlier_releases() {
+        let marked = format!("{BYTE_ORDER_MARK}{TEXT}");
+        let sealed = wrap(create_beside(&[wrap(create_with(CHEAP, TEXT))], &marked));
+        assert!(open_exactly(&marked, &sealed).is_ok());
+    }
+
+    #[test]
     fn a_mark_still_counts_for_the_minimum_length() {
-        let (existing, short) = ([wrap(create_with(CHEAP, TEXT))], &TEXT[..MIN_PBKDF2_LEN - 1]);
-        assert!(create_beside(&existing, short).is_err());
-        let sealed = wrap(create_beside(&existing, &format!("{BYTE_ORDER_MARK}{short}")));
+        let Err(SealError::WeakPassphrase(least)) = create("") else { panic!("no minimum") };
+        let short = &TEXT[..least - 1];
+        assert!(create(short).is_err());
+        let sealed = wrap(create(&format!("{BYTE_ORDER_MARK}{short}")));
         assert!(open(short, &sealed).is_ok());
     }
 

@@ -152,15 +152,23 @@ fn open_with_passphrase(
     // Each further form costs a derivation, which would only delay the error for a mistyped share.
     let is_mistyped_share =
         looks_like_share(text) && roots.iter().any(|root| text.contains(root.seal_id.as_str()));
-    let open = if is_mistyped_share { passphrase::open_exactly } else { passphrase::open };
     let mut failure = SecretError::NoPassphraseSeal;
     let is_passphrase = |root: &&WrappedRootKey| {
         SealKind::from_seal_id(&root.seal_id) == Some(SealKind::Passphrase)
     };
-    let mut roots: Vec<_> = roots.iter().filter(is_passphrase).collect();
-    // The passphrase of an approved seal must not reach Argon2id.
-    roots.sort_by_key(|root| root.unapproved_service().is_some());
-    for root in roots {
+    let mut attempts = Vec::new();
+    for root in roots.iter().filter(is_passphrase) {
+        attempts.push((root, true));
+        if !is_mistyped_share {
+            attempts.push((root, false));
+        }
+    }
+    // The passphrase of an approved seal must not reach Argon2id. Apart from that, the exact form
+    // comes first, because the passphrases of two seals may differ only in a space.
+    attempts.sort_by_key(|&(root, is_exact)| (root.unapproved_service().is_some(), !is_exact));
+    for (root, is_exact) in attempts {
+        let open =
+            if is_exact { passphrase::open_exactly } else { passphrase::open_with_other_forms };
         match open(text, root) {
             Ok(seal) => {
                 return Ok((UnsealProgress::without_shares(root.seal_id.clone()), Some(seal)));
@@ -186,6 +194,15 @@ mod tests {
     use keystead_crypto::keyring::RootKey;
 
     use super::*;
+
+    #[test]
+    fn a_passphrase_opens_its_own_seal_before_a_similar_one() {
+        let (cluster, key) = (ClusterId::new([1; 16]), RootKey::generate().unwrap());
+        let roots = ["open sesame, please ", "open sesame, please"]
+            .map(|text| passphrase::create(text).unwrap().wrap(&key, cluster).unwrap());
+        let (progress, _) = open_with_passphrase("open sesame, please", &roots).unwrap();
+        assert_eq!(progress.seal_id, roots[1].seal_id);
+    }
 
     #[test]
     fn incomplete_share_sets_expire() {
