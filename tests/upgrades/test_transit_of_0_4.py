@@ -59,13 +59,13 @@ def test_the_report_names_what_an_upgrade_widens_until_the_settings_undo_it(node
     assert vault.write("verify/ed", input=FIRST, signature=signature, prehashed=True)["valid"]
     assert "transit.decrypt_repeated_names" in vault.error("decrypt/aes", **different)
     of_transit = {"transit.max_token_lifetime", "transit.narrow_permissions"}
-    assert remedies(node) == of_transit | {"AWS_CA_BUNDLE"}
+    assert remedies(node) == of_transit | {"KEYSTEAD_CA_BUNDLE_ONLY=true"}
     assert "kms:GenerateMac" in node.done("report")
 
     node.own["transit"] = SETTINGS
     node.configure()
     node.restart()
-    assert remedies(node) == {"AWS_CA_BUNDLE"}
+    assert remedies(node) == {"KEYSTEAD_CA_BUNDLE_ONLY=true"}
     assert vault.write("decrypt/aes", **different)["plaintext"] == FIRST
     assert vault.status("decrypt/aes", **different | {"context": BOB}) == 400
     assert vault.status("encrypt/aes", plaintext=FIRST, context=BOB_AND_ANN) == 400

@@ -26,7 +26,7 @@ fn changes(transit: Option<&Mounts>) -> Vec<WidenedAccess> {
     // A node cannot see the profiles of its clients.
     let mut found = vec![row(
         "Without --profile, commands may trust the system's CAs beside a profile's ca_bundle",
-        "AWS_CA_BUNDLE on the clients",
+        "KEYSTEAD_CA_BUNDLE_ONLY=true on the clients",
     )];
     let Some(mounts) = transit else { return found };
     if mounts.max_token_lifetime() > EARLIER_LOGIN_LIFETIME {
