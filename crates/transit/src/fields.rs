@@ -80,7 +80,7 @@ impl Fields {
             return Ok(Self { misplaced: query.values, ..Self::default() });
         }
         let failed = |error| Fault::invalid(format!("failed to parse JSON input: {error}"));
-        let parsed = json::parse(body).map_err(failed)?;
+        let parsed = json::parse_body(body).map_err(failed)?;
         if let Some(name) = parsed.repeated_name {
             return Err(repeated(&name));
         }
@@ -109,11 +109,19 @@ impl Fields {
             let in_body = value.clone().and_then(into_text);
             *in_query != in_body.unwrap_or_default()
         });
-        if misplaced.is_some() && IGNORED_IN_QUERY.contains(&name) {
-            self.warn(format!("{name} has no effect in the URL's query: put it into the body"));
-            return Field { name, value, misplaced: None };
+        let mut field = Field { name, value, misplaced };
+        if IGNORED_IN_QUERY.contains(&name) {
+            self.ignore_in_query(&mut field);
         }
-        Field { name, value, misplaced }
+        field
+    }
+
+    /// Replaces a value in the query with a warning. Returns the name, if there was such a value.
+    pub fn ignore_in_query(&mut self, field: &mut Field) -> Option<&'static str> {
+        let name = field.name;
+        field.misplaced.take()?;
+        self.warn(format!("{name} has no effect in the URL's query: put it into the body"));
+        Some(name)
     }
 
     pub fn warn(&mut self, warning: String) {
@@ -174,7 +182,7 @@ impl Field {
 
     pub fn value(self) -> Result<Option<Value>, Fault> {
         if self.misplaced.is_some() {
-            return Err(wrong(self.name, "in the body, and not in the URL's query"));
+            return Err(belongs_in_body(self.name));
         }
         Ok(self.value)
     }
@@ -274,6 +282,10 @@ pub(crate) fn shortened(name: &str) -> &str {
 
 fn repeated(name: &str) -> Fault {
     Fault::invalid(format!("the parameter {:?} is repeated with different values", shortened(name)))
+}
+
+pub(crate) fn belongs_in_body(name: &str) -> Fault {
+    wrong(name, "in the body, and not in the URL's query")
 }
 
 fn wrong(name: &str, expected: &str) -> Fault {

@@ -7,6 +7,8 @@ use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::map::Entry;
 use serde_json::{Map, Value};
 
+use crate::parameters;
+
 pub(crate) struct Parsed {
     /// A repeated name has its last value here.
     pub value: Value,
@@ -16,15 +18,47 @@ pub(crate) struct Parsed {
 
 /// An error names a position, and nothing of the input.
 pub(crate) fn parse(text: &[u8]) -> serde_json::Result<Parsed> {
+    parse_as(Content::Data, text)
+}
+
+/// Like [`parse`], but a parameter that no route knows may have several values.
+pub(crate) fn parse_body(text: &[u8]) -> serde_json::Result<Parsed> {
+    parse_as(Content::Parameters, text)
+}
+
+fn parse_as(content: Content, text: &[u8]) -> serde_json::Result<Parsed> {
     let repeated_name = Cell::new(None);
     let mut deserializer = serde_json::Deserializer::from_slice(text);
-    let value = ValueReader { repeated_name: &repeated_name }.deserialize(&mut deserializer)?;
+    let value =
+        ValueReader { content, repeated_name: &repeated_name }.deserialize(&mut deserializer)?;
     deserializer.end()?;
     Ok(Parsed { value, repeated_name: repeated_name.take() })
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    /// A body, or the items of its batch.
+    Parameters,
+    /// A value in which every name counts.
+    Data,
+    /// The value of an unknown parameter.
+    Ignored,
+}
+
+impl Content {
+    fn of_member(self, name: &str) -> Self {
+        match self {
+            Self::Parameters if name == "batch_input" => Self::Parameters,
+            Self::Parameters if parameters::is_known(name) => Self::Data,
+            Self::Parameters | Self::Ignored => Self::Ignored,
+            Self::Data => Self::Data,
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
 struct ValueReader<'a> {
+    content: Content,
     repeated_name: &'a Cell<Option<String>>,
 }
 
@@ -78,13 +112,14 @@ impl<'de> Visitor<'de> for ValueReader<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut source: A) -> Result<Value, A::Error> {
         let mut members = Map::new();
         while let Some(name) = source.next_key::<String>()? {
-            let value = source.next_value_seed(self)?;
+            let content = self.content.of_member(&name);
+            let value = source.next_value_seed(Self { content, ..self })?;
             match members.entry(name) {
                 Entry::Vacant(entry) => {
                     entry.insert(value);
                 }
                 Entry::Occupied(mut entry) => {
-                    if *entry.get() != value {
+                    if content != Content::Ignored && *entry.get() != value {
                         self.repeated_name.set(Some(entry.key().clone()));
                     }
                     entry.insert(value);
@@ -110,6 +145,21 @@ mod tests {
             let parsed = parse(text.as_bytes()).unwrap();
             assert_eq!(parsed.repeated_name.as_deref(), expected, "{text}");
             assert_eq!(parsed.value, serde_json::from_str::<Value>(text).unwrap());
+        }
+    }
+
+    #[test]
+    fn a_body_may_repeat_only_what_no_route_reads() {
+        for (text, expected) in [
+            (r#"{"via":1,"via":{"context":1,"context":2}}"#, None),
+            (r#"{"batch_input":[{"via":1,"via":2}]}"#, None),
+            (r#"{"type":1,"type":2,"via":1,"via":2}"#, Some("type")),
+            (r#"{"batch_input":[{"context":1,"context":2}]}"#, Some("context")),
+            (r#"{"batch_input":[],"batch_input":[{}]}"#, Some("batch_input")),
+            (r#"{"data":{"via":1,"via":2}}"#, Some("via")),
+        ] {
+            let parsed = parse_body(text.as_bytes()).unwrap();
+            assert_eq!(parsed.repeated_name.as_deref(), expected, "{text}");
         }
     }
 

@@ -7,9 +7,16 @@
 
 use crate::fields::{Field, Fields, Group};
 
+/// Whether any route has this parameter.
+pub(crate) fn is_known(name: &str) -> bool {
+    NAMES.iter().any(|known| known.trim_start_matches("r#") == name)
+}
+
 /// Declares structs with a `Field` for each name. Other such structs may follow a semicolon.
 macro_rules! groups {
-    ($($(#[$doc:meta])* $group:ident { $($name:ident),* $(; $($member:ident: $inner:ty),*)? })*) => {$(
+    ($($(#[$doc:meta])* $group:ident { $($name:ident),* $(; $($member:ident: $inner:ty),*)? })*) => {
+        const NAMES: &[&str] = &[$($(stringify!($name),)*)*];
+    $(
         $(#[$doc])*
         pub(crate) struct $group {
             $(pub $name: Field,)*

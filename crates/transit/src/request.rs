@@ -109,13 +109,12 @@ impl<'a> Request<'a> {
                 Work::read(hmac, call, fields).map(Self::Hmac)
             }
             ["sign", name] | ["sign", name, _] => {
-                let keyed = Hmac::read(key(name)?, hash, fields.take())?;
-                Work::read(Sign::read(keyed, fields.take())?, call, fields).map(Self::Sign)
+                let sign = Sign::read(key(name)?, hash, fields)?;
+                Work::read(sign, call, fields).map(Self::Sign)
             }
             ["verify", name] | ["verify", name, _] => {
-                let keyed = Hmac::read(key(name)?, hash, fields.take())?;
-                Work::read(Verify(Sign::read(keyed, fields.take())?), call, fields)
-                    .map(Self::Verify)
+                let verify = Verify(Sign::read(key(name)?, hash, fields)?);
+                Work::read(verify, call, fields).map(Self::Verify)
             }
             ["hash"] | ["hash", _] => {
                 Hash::read(path.get(1).copied(), fields.take()).map(Self::Hash)

@@ -11,10 +11,11 @@ use keystead_kms::operations::{sign, verify};
 use serde_json::{Value, json};
 
 use crate::batch::ItemOperation;
-use crate::call::Call;
+use crate::call::{Call, KeyName};
 use crate::fault::Fault;
+use crate::fields::{Fields, belongs_in_body};
 use crate::macs::{Hmac, Message, differs_from_batch};
-use crate::signing_options::{Options, Scheme};
+use crate::signing_options::{MisplacedOptions, Options, Scheme};
 use crate::versioned::{self, Alphabet, Versioned};
 use crate::{key_types, parameters};
 
@@ -27,13 +28,42 @@ pub(crate) struct SignItem {
 pub(crate) struct Sign<'a> {
     keyed: Hmac<'a>,
     options: Options,
+    misplaced: MisplacedOptions,
     /// Vault's name of the key's type, once `prepare` has found the key.
     key_type: Option<&'static str>,
 }
 
 impl<'a> Sign<'a> {
-    pub fn read(keyed: Hmac<'a>, given: parameters::SigningOptions) -> Result<Self, Fault> {
-        Ok(Self { keyed, options: Options::read(given)?, key_type: None })
+    pub fn read(
+        key: KeyName<'a>,
+        hash_in_path: Option<&str>,
+        fields: &mut Fields,
+    ) -> Result<Self, Fault> {
+        let mut hashing: parameters::HashOptions = fields.take();
+        let mut signing: parameters::SigningOptions = fields.take();
+        let misplaced = MisplacedOptions::take(fields, &mut hashing, &mut signing);
+        let keyed = Hmac::read(key, hash_in_path, hashing)?;
+        Ok(Self { keyed, options: Options::read(signing)?, misplaced, key_type: None })
+    }
+
+    /// Reads what the items for signatures and for MACs have in common.
+    fn read_signed(&self, given: parameters::Sign) -> Result<SignItem, Fault> {
+        let options = Options::read(given.options)?;
+        Ok(SignItem { message: self.keyed.read_message(given.message)?, options })
+    }
+
+    /// Fails if the query or the item asks for another encoding of the signature than the body.
+    fn check_marshaling(&self, item: &SignItem) -> Result<(), Fault> {
+        match self.misplaced.marshaling {
+            Some(name) => Err(belongs_in_body(name)),
+            None => item.options.check_in_batch(&self.options),
+        }
+    }
+
+    fn refusal(&self, item: &SignItem) -> Option<Fault> {
+        let scheme = self.scheme();
+        let of_item = scheme.refusal(&item.options, item.message.has_other_hash);
+        self.misplaced.refusal(&scheme).or(of_item)
     }
 
     fn scheme(&self) -> Scheme<'_> {
@@ -47,7 +77,7 @@ impl<'a> Sign<'a> {
         signed: Versioned,
     ) -> Result<(), Error> {
         let scheme = self.scheme();
-        let refusal = scheme.refusal(&item.options, item.message.has_other_hash);
+        let refusal = self.refusal(&item);
         let signature = match scheme.fixed_number_len() {
             // A signature of another length is wrong, as is this one.
             Some(len) => {
@@ -81,9 +111,9 @@ impl ItemOperation for Sign<'_> {
     }
 
     fn read_item(&self, given: Self::Parameters) -> Result<SignItem, Fault> {
-        let options = Options::read(given.options)?;
-        options.check_in_batch(&self.options)?;
-        Ok(SignItem { message: self.keyed.read_message(given.message)?, options })
+        let item = self.read_signed(given)?;
+        self.check_marshaling(&item)?;
+        Ok(item)
     }
 
     async fn prepare(&mut self, call: &Call<'_>) -> Result<(), Fault> {
@@ -94,7 +124,7 @@ impl ItemOperation for Sign<'_> {
 
     async fn run(&self, call: &Call<'_>, item: SignItem) -> Result<Value, Fault> {
         let scheme = self.scheme();
-        let refusal = scheme.refusal(&item.options, item.message.has_other_hash);
+        let refusal = self.refusal(&item);
         let refusal = refusal.or_else(|| scheme.refusal_to_sign());
         let (message_type, message) = scheme.input(item.message.bytes);
         let input = kms::SignRequest {
@@ -140,9 +170,14 @@ impl ItemOperation for Verify<'_> {
 
     fn read_item(&self, given: Self::Parameters) -> Result<Self::Item, Fault> {
         given.cmac.refuse("Keystead has no keys for CMAC")?;
-        let signed = self.0.read_item(given.signed)?;
-        let signature = versioned::read_as(self.0.options.alphabet(), given.signature)?;
+        let signed = self.0.read_signed(given.signed)?;
         let mac = versioned::read_as(Alphabet::Standard, given.hmac)?;
+        if mac.is_none() {
+            self.0.check_marshaling(&signed)?;
+        } else if let Some(name) = self.0.misplaced.hash {
+            return Err(belongs_in_body(name));
+        }
+        let signature = versioned::read_as(self.0.options.alphabet(), given.signature)?;
         let named = signature.as_ref().or(mac.as_ref()).map(|proof| proof.version);
         if signed.message.version.zip(named).is_some_and(|(asked, named)| asked != named) {
             return Err(Fault::invalid(

@@ -6,7 +6,7 @@ use keystead_crypto::digest::NamedHash;
 use keystead_crypto::public_key::SaltLength;
 
 use crate::fault::Fault;
-use crate::fields::Field;
+use crate::fields::{Field, Fields, belongs_in_body};
 use crate::key_types::Sha2;
 use crate::macs::{Hmac, differs_from_batch};
 use crate::parameters;
@@ -43,7 +43,7 @@ impl Options {
         Ok(Self { padding, is_prehashed, is_jws, salt })
     }
 
-    /// Fails if this item contradicts its batch in an option that applies to every key.
+    /// Fails if this item contradicts its batch in an option that applies to every signature.
     pub fn check_in_batch(&self, batch: &Self) -> Result<(), Fault> {
         if self.is_jws.is_some_and(|own| own != batch.is_jws.unwrap_or_default()) {
             return Err(differs_from_batch("marshaling_algorithm"));
@@ -77,6 +77,37 @@ fn read_salt(field: Field) -> Result<Option<SaltLength>, Fault> {
     };
     let salt = field.or_from_query().word()?.map(parse).transpose();
     salt.map_err(|_| Fault::invalid("salt_length must be auto, hash or a number of bytes"))
+}
+
+/// The names of the options that a request has in its query, where they have no effect. Each is
+/// refused only where it would apply.
+pub(crate) struct MisplacedOptions {
+    pub hash: Option<&'static str>,
+    pub marshaling: Option<&'static str>,
+    prehashed: Option<&'static str>,
+    padding: Option<&'static str>,
+}
+
+impl MisplacedOptions {
+    pub fn take(
+        fields: &mut Fields,
+        hashing: &mut parameters::HashOptions,
+        signing: &mut parameters::SigningOptions,
+    ) -> Self {
+        let older_name = fields.ignore_in_query(&mut hashing.algorithm);
+        Self {
+            hash: fields.ignore_in_query(&mut hashing.hash_algorithm).or(older_name),
+            marshaling: fields.ignore_in_query(&mut signing.marshaling_algorithm),
+            prehashed: fields.ignore_in_query(&mut signing.prehashed),
+            padding: fields.ignore_in_query(&mut signing.signature_algorithm),
+        }
+    }
+
+    /// Returns the refusal that depends on the type of the key for a signature.
+    pub fn refusal(&self, scheme: &Scheme<'_>) -> Option<Fault> {
+        let of_digest = self.hash.or(self.prehashed).filter(|_| !scheme.is_ed25519());
+        of_digest.or(self.padding.filter(|_| scheme.is_rsa())).map(belongs_in_body)
+    }
 }
 
 /// The options of a request, with the type of its key.
@@ -186,7 +217,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::fields::Fields;
 
     #[test]
     fn prehashed_applies_to_every_key_but_ed25519() {

@@ -43,3 +43,27 @@ def test_a_renewal_names_an_increment_that_had_no_effect(node, query, body):
     token = as_user(node)[1].child(ttl="10m")
     reply = warned(token, f"/auth/token/renew-self?{query}", body, "increment")
     assert reply["auth"]["lease_duration"] == 600
+
+
+@pytest.mark.parametrize(
+    ("option", "ignored_by", "refused_by"),
+    [
+        ("prehashed=true", "ed25519", "ecdsa-p256"),
+        ("hash_algorithm=sha2-512", "ed25519", "ecdsa-p256"),
+        ("signature_algorithm=pkcs1v15", "ecdsa-p256", "rsa-2048"),
+    ],
+)
+def test_a_query_may_have_an_option_that_does_not_apply(root, option, ignored_by, refused_by):
+    for kind in ignored_by, refused_by:
+        root.write(f"keys/{kind}", type=kind)
+    name, body = option.partition("=")[0], {"input": FIRST}
+    body["signature"] = warned(root, f"sign/{ignored_by}?{option}", body, name)["data"]["signature"]
+    assert warned(root, f"verify/{ignored_by}?{option}", body, name)["data"]["valid"]
+    assert name in root.error(f"sign/{refused_by}?{option}", input=FIRST)
+
+
+def test_the_options_for_signatures_do_not_apply_to_a_mac(root, key):
+    item = {"input": FIRST, "marshaling_algorithm": "jws"} | root.write(f"hmac/{key}", input=FIRST)
+    reply = warned(root, f"verify/{key}?prehashed=true", {"batch_input": [item]}, "prehashed")
+    assert reply["data"]["batch_results"][0]["valid"]
+    assert "algorithm must be in the body" in root.error(f"verify/{key}?algorithm=sha2-512", **item)
