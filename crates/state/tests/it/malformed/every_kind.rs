@@ -1,11 +1,12 @@
 //! Fills every kind of command and of row with random fields. The commands come from the protos and
 //! the rows from the loader, so a new kind is tested as soon as it exists.
 
+use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use fastrand::Rng;
 use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, Command, View, proto};
+use keystead_state::{CLUSTER_VERSION, Command, View, proto, required_version};
 use prost::Message;
 
 use super::schema::{KNOWN_ID, KNOWN_NAME, Schema};
@@ -16,6 +17,28 @@ use crate::common::{
 
 const CASES_PER_COMMAND: u64 = 32;
 const CASES_PER_MESSAGE: u64 = 4;
+/// The cluster version of the last release.
+const RELEASED_VERSION: u32 = 12;
+/// The field numbers of that release's commands.
+const RELEASED_OPERATIONS: &[RangeInclusive<u32>] = &[
+    16..=41,
+    43..=45,
+    48..=69,
+    71..=79,
+    81..=81,
+    83..=84,
+    96..=104,
+    112..=119,
+    128..=131,
+    144..=147,
+    160..=161,
+    170..=170,
+    180..=187,
+    195..=195,
+    200..=205,
+    210..=215,
+    220..=223,
+];
 
 /// Returns a state of the newest cluster version, with records that random fields often name.
 fn populated_state() -> View {
@@ -115,4 +138,18 @@ fn no_kind_of_row_panics_with_any_message_as_its_record() {
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// `required_version` gives the first version to a command that it does not list.
+#[test]
+fn exactly_the_commands_that_the_last_release_lacks_need_a_later_cluster_version() {
+    let schema = Schema::load();
+    for field in schema.operations() {
+        let (tag, mut encoded) = (field.number().unsigned_abs(), Vec::<u8>::new());
+        prost::encoding::bytes::encode(tag, &Vec::<u8>::new(), &mut encoded);
+        let operation = Command::decode(encoded.as_slice()).unwrap().operation.unwrap();
+        let is_released = RELEASED_OPERATIONS.iter().any(|tags| tags.contains(&tag));
+        let version = required_version(&operation);
+        assert_eq!(version <= RELEASED_VERSION, is_released, "{} needs {version}", field.name());
+    }
 }
