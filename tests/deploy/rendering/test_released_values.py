@@ -1,4 +1,6 @@
-"""The values of each released chart still work."""
+"""The values of each released chart still work.
+
+upgrades/test_released_interface.py compares their names and defaults."""
 
 import subprocess
 
@@ -6,9 +8,10 @@ import pytest
 import yaml
 from deploy.rendering.chart import CHART, render
 from support.node import ROOT
+from support.releases import RELEASES
 
 # The first release had no chart.
-COMMITS = ["74d126e", "afd3e0a", "57a5a93"]
+COMMITS = [release.commit for release in RELEASES[1:]]
 
 
 @pytest.fixture(params=COMMITS)
@@ -18,18 +21,6 @@ def released(request):
     if done.returncode != 0:
         pytest.skip("this clone lacks the history that has the released charts")
     return yaml.safe_load(done.stdout)
-
-
-def names(values):
-    for name, value in values.items():
-        yield name
-        if isinstance(value, dict):
-            yield from (f"{name}.{inner}" for inner in names(value))
-
-
-def test_every_value_still_exists(released):
-    now = yaml.safe_load((CHART / "values.yaml").read_text())
-    assert set(names(released)) - set(names(now)) == set()
 
 
 def test_an_upgrade_that_reuses_the_values_keeps_the_members_and_their_volumes(released):
