@@ -146,7 +146,9 @@ def of_output(step, output):
     for name, _ in EXPORT.findall(output):
         yield Fact(Kind.VARIABLE, step, name)
     for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", output, re.M):
-        yield Fact(Kind.METRIC, f"served as {kind}", name)
+        # Raft's counters appear at their first event, which depends on timing. sources.py has them.
+        if not (kind == "counter" and name.startswith("keystead_raft_")):
+            yield Fact(Kind.METRIC, f"served as {kind}", name)
     for name, labels in re.findall(r"^(\w+)\{(.*)\} ", output, re.M):
         yield from (Fact(Kind.METRIC, name, label) for label in re.findall(r'(\w+)="', labels))
 
