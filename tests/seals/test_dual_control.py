@@ -182,7 +182,7 @@ def test_a_rotation_shows_each_new_share_only_to_its_holder(team):
 
 def await_upgrade(node):
     eventually(
-        lambda: node.status()["ClusterVersion"] == CLUSTER_VERSION, 60, node.cluster.describe
+        lambda: node.polled_status().cluster_version == CLUSTER_VERSION, 60, node.cluster.describe
     )
 
 
