@@ -1,5 +1,7 @@
 //! `keystead cluster recover`: goes on with the history of this node, as far as any source has it.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use keystead_lifecycle::boot::{self, DataLocation};
@@ -24,13 +26,17 @@ pub struct RecoverArguments {
     /// sources have more.
     #[arg(long)]
     choose_this_state: bool,
+    /// Replace the original cluster even if it still writes to its archive.
+    #[arg(long)]
+    replace_original: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
 }
 
 pub async fn run(arguments: &RecoverArguments) -> Result<()> {
-    let RecoverArguments { root_key_args: opening, choose_this_state, yes } = arguments;
+    let RecoverArguments { root_key_args: opening, choose_this_state, replace_original, yes } =
+        arguments;
     let config = opening.config.harden_and_load()?;
     let _hold = lock_data_dir(&config)?;
     ensure!(
@@ -62,7 +68,7 @@ pub async fn run(arguments: &RecoverArguments) -> Result<()> {
         eprint_line(&format!("You have chosen this state, although {doubt}."));
     }
     let position = if *choose_this_state { local } else { continuation(survey, local) };
-    ensure_nothing_is_dropped(survey, position, *choose_this_state)?;
+    ensure_nothing_is_dropped(survey, position, *choose_this_state, false)?;
     let history = &survey.histories[position];
     if position != local {
         let source = escape_controls(&history.sources[0].to_string());
@@ -73,6 +79,10 @@ pub async fn run(arguments: &RecoverArguments) -> Result<()> {
         cause: IncarnationCause::Recovery,
         salvage_from: Vec::new(),
         may_lack_records: true,
+        running: match *replace_original {
+            true => BTreeSet::new(),
+            false => surveyed.running_timelines(history.view()).await,
+        },
     };
     let prepared = new.prepare(&config, surveyed)?;
     eprint_line("Continue only if the disks of a majority of the nodes are lost.");

@@ -1,5 +1,6 @@
 //! What `recover`, `cluster recover` and `backup restore` share: they begin a new incarnation.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -13,6 +14,7 @@ use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_recovery::Survey;
 use keystead_state::proto::{ChooseHistory, IncarnationCause};
 use keystead_state::{AUDIT_VERSION, View};
+use keystead_types::Incarnation;
 
 use crate::install::installed_seal;
 use crate::output::print_line;
@@ -37,6 +39,8 @@ pub struct NewIncarnation {
     pub salvage_from: Vec<RecoverySource>,
     /// Whether to go on if there is no room for the audit records of the archive.
     pub may_lack_records: bool,
+    /// The incarnations that still write to their archives. The new one does not replace them.
+    pub running: BTreeSet<Incarnation>,
 }
 
 /// A new incarnation that only waits for the operator's confirmation.
@@ -88,9 +92,10 @@ impl NewIncarnation {
             ));
         }
         print_notice(config, &survey, view);
+        warn_of_running(&survey, view, &self.running);
         let choice = match self.cause {
             IncarnationCause::Drill => ChooseHistory::default(),
-            _ => survey.choice_for_successor_of(view),
+            _ => survey.choice_sparing(view, &self.running),
         };
         Ok(Prepared { new: self, choice, records })
     }
@@ -189,6 +194,25 @@ fn print_notice(config: &Config, survey: &Survey, view: &View) {
             dir.display()
         ));
     }
+}
+
+fn warn_of_running(survey: &Survey, view: &View, running: &BTreeSet<Incarnation>) {
+    if running.is_empty() {
+        return;
+    }
+    for timeline in running {
+        eprint_line(&format!(
+            "warning: timeline {timeline} still writes to its archive, so it is not replaced, and \
+             can go on serving."
+        ));
+    }
+    if survey.has_running_original(view, running) {
+        eprint_line("This node becomes an undecided copy. For a test, use --drill instead.");
+    }
+    eprint_line(
+        "Both clusters will alert until you run `keystead recover` on the one that shall go on, and \
+         choose its history. With --replace-original, this command decides for the new cluster.",
+    );
 }
 
 fn audit_event(config: &Config, view: &View, cause: IncarnationCause) -> Event {

@@ -1,5 +1,6 @@
 //! `keystead backup restore`: begins a new incarnation from an archive or a backup.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -47,6 +48,9 @@ pub struct RestoreArguments {
     /// Restore as a drill, which writes to no storage location and replaces no cluster.
     #[arg(long)]
     drill: bool,
+    /// Replace the original cluster even if it still writes to its archive.
+    #[arg(long, conflicts_with = "drill")]
+    replace_original: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -88,7 +92,12 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
             history.state.clone()
         }
     };
-    ensure_nothing_is_dropped(survey, position, arguments.choose_this_state)?;
+    let running = match arguments.drill || arguments.replace_original {
+        true => BTreeSet::new(),
+        false => surveyed.running_timelines(state.view()).await,
+    };
+    let is_copy = arguments.drill || survey.has_running_original(state.view(), &running);
+    ensure_nothing_is_dropped(survey, position, arguments.choose_this_state, is_copy)?;
     let cause = if arguments.drill {
         IncarnationCause::Drill
     } else if state.view().applied_index() < history.view().applied_index() {
@@ -97,9 +106,9 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
         IncarnationCause::Restore
     };
     let may_lack_records = arguments.skip_damaged;
-    let new = NewIncarnation { state, cause, salvage_from: Vec::new(), may_lack_records };
+    let new = NewIncarnation { state, cause, salvage_from: Vec::new(), may_lack_records, running };
     let prepared = new.prepare(&config, surveyed)?;
-    if !arguments.drill {
+    if !is_copy {
         eprint_line("The original cluster must be gone for good. For a test, add --drill.");
     }
     confirm(arguments.yes, "Restore it?")?;

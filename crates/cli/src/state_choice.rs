@@ -9,12 +9,24 @@ use crate::survey::report;
 
 /// Refuses a history that lacks something which another source has, unless the operator has chosen it.
 /// The caller judges the faults of the sources that the operator has named.
-pub fn ensure_nothing_is_dropped(survey: &Survey, position: usize, is_chosen: bool) -> Result<()> {
-    let shortfalls = survey.shortfalls(position);
+///
+/// With `is_copy`, the new cluster replaces nothing, so it need not have the changes of earlier copies.
+pub fn ensure_nothing_is_dropped(
+    survey: &Survey,
+    position: usize,
+    is_chosen: bool,
+    is_copy: bool,
+) -> Result<()> {
+    let history = &survey.histories[position];
+    let mut shortfalls = survey.shortfalls(position);
+    if is_copy {
+        shortfalls.retain(|one| !survey.histories[one.other].is_undecided_copy_beside(history));
+    }
     let mut cautions = survey.cautions(position);
     cautions.retain(|caution| match caution {
         Caution::Unread(unread) => !unread.is_named && unread.claim.is_some(),
         Caution::Rival(_) | Caution::OlderRootKey(_) | Caution::MayServeElsewhere(_) => true,
+        Caution::IsCopy(_) => !is_copy,
         _ => false,
     });
     if shortfalls.is_empty() && cautions.is_empty() {
@@ -23,6 +35,11 @@ pub fn ensure_nothing_is_dropped(survey: &Survey, position: usize, is_chosen: bo
     eprint_lines(&report::histories(survey));
     eprint_lines(&report::shortfalls(survey, position, &shortfalls));
     eprint_lines(&Vec::from_iter(cautions.iter().map(|caution| format!("Take care: {caution}."))));
+    for other in survey.contenders(&survey.plan(position)) {
+        if other != position {
+            eprint_lines(&report::shortfalls(survey, other, &survey.shortfalls(other)));
+        }
+    }
     let name = survey.name_of(position);
     ensure!(
         is_chosen,

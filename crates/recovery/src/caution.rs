@@ -26,6 +26,10 @@ pub enum Caution {
     KnownLoss(String),
     /// The history of this name was written at the same time.
     Rival(String),
+    /// This history was restored beside the one of this name, and has not replaced it.
+    IsCopy(String),
+    /// The history of this name was restored beside this one, and has not replaced it.
+    HasCopy(String),
     /// The history of this name was meant to serve in place of this one.
     Superseded(String),
     /// This machine belongs to an earlier incarnation, and no member of this one answers.
@@ -64,6 +68,11 @@ impl Survey {
                 found.push(Caution::OtherServes(self.name_of(at)));
             } else if history.rivals(other) && !history.has_abandoned(other) {
                 found.push(Caution::Rival(self.name_of(at)));
+            }
+            if history.is_undecided_copy_beside(other) {
+                found.push(Caution::IsCopy(self.name_of(at)));
+            } else if other.is_undecided_copy_beside(history) {
+                found.push(Caution::HasCopy(self.name_of(at)));
             }
             if has_older_root_key(history.view(), other.view())
                 && !history.has_source(SourceKind::ThisNode)
@@ -182,6 +191,16 @@ impl fmt::Display for Caution {
                 f,
                 "history {other} was written beside it, so one of the two is of a drill or a clone \
                  of the cluster"
+            ),
+            Self::IsCopy(other) => write!(
+                f,
+                "it is a copy that was restored while its original ran, and has not replaced history \
+                 {other}"
+            ),
+            Self::HasCopy(other) => write!(
+                f,
+                "history {other} is a copy that was restored while its original ran, and clients \
+                 may have used it"
             ),
             Self::Superseded(other) => write!(f, "history {other} was begun to replace it"),
             Self::MayServeElsewhere(incarnation) => write!(

@@ -29,7 +29,7 @@ impl Survey {
         }
     }
 
-    fn relatives_of<'s>(&'s self, view: &'s View) -> impl Iterator<Item = &'s History> {
+    pub(crate) fn relatives_of<'s>(&'s self, view: &'s View) -> impl Iterator<Item = &'s History> {
         self.histories.iter().filter(|history| history.view().cluster_id() == view.cluster_id())
     }
 

@@ -36,6 +36,14 @@ pub(crate) fn ran_beside_child(parent: &View, child: &View) -> bool {
     parent.clock().0 > began_by_ms
 }
 
+/// Whether `other` made a change that `child` lacks, after a restore had made `child` beside it.
+pub(crate) fn changed_beside(other: &View, child: &View) -> bool {
+    let shared = &other.lineage().ancestry().origins;
+    let parting = child.lineage().ancestry().origins.iter().find(|one| !shared.contains(one));
+    parting.is_some_and(|origin| identifying_tenure(other).last_change_ms > origin.began_ms)
+        && !continues(child, other)
+}
+
 /// Returns what identifies the history of a state. Before cluster version 12, only its digest does.
 pub(crate) fn identifying_tenure(view: &View) -> Tenure {
     if let Some(tenure) = view.lineage().last_tenure() {

@@ -108,6 +108,12 @@ impl History {
             && self.claim().succeeds(other.claim())
     }
 
+    /// Whether this history was restored while its original ran, and no operator has chosen between it and
+    /// `other`. Such a copy is usually a test.
+    pub fn is_undecided_copy_beside(&self, other: &Self) -> bool {
+        self.claim().is_copy_beside(other.claim()) && !other.succeeds(self)
+    }
+
     fn claim(&self) -> IncarnationClaim<'_> {
         let view = self.view();
         IncarnationClaim { incarnation: view.incarnation(), ancestry: view.lineage().ancestry() }
@@ -143,7 +149,7 @@ impl History {
 
     /// Whether the survey can forget the state of `other`, and list its sources under this history.
     pub(crate) fn can_stand_for(&self, other: &Self) -> bool {
-        if !self.is_exact || self.rivals(other) {
+        if !self.is_exact || self.rivals(other) || self.claim().is_copy_beside(other.claim()) {
             return false;
         }
         if other.is_named() && !self.is_named() {

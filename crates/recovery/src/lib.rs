@@ -16,6 +16,7 @@ mod history;
 mod inventory;
 mod plan;
 mod reading;
+mod side_by_side;
 mod source;
 mod survey;
 #[cfg(test)]

@@ -39,6 +39,7 @@ struct Rank {
     is_of_other_cluster: bool,
     is_out_of_service: bool,
     is_drill: bool,
+    is_undecided_copy: bool,
     is_superseded: bool,
     serving_members: Reverse<usize>,
     is_of_clone: bool,
@@ -61,6 +62,7 @@ impl Plan {
 
 impl Survey {
     /// Returns the position of the best history among those that qualify.
+    /// A command must not recommend it if it has [contenders](Self::contenders).
     pub fn propose(&self, qualifies: impl Fn(&History) -> bool) -> Option<usize> {
         let positions = (0..self.histories.len()).filter(|at| qualifies(&self.histories[*at]));
         positions.min_by_key(|position| self.rank(*position))
@@ -77,6 +79,7 @@ impl Survey {
                 .is_none_or(|cluster| !self.clusters_in_question().contains(&cluster)),
             is_out_of_service: !history.serves(),
             is_drill: view.lineage().is_drill() && !history.has_source(SourceKind::ThisNode),
+            is_undecided_copy: others().any(|one| history.is_undecided_copy_beside(one)),
             is_superseded: others().any(|one| one.succeeds(history) || one.has_abandoned(history)),
             is_behind_another: others()
                 .any(|one| one.continues(history) && !history.continues(one)),

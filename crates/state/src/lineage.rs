@@ -84,4 +84,17 @@ impl IncarnationClaim<'_> {
         let for_other = other.ancestry.replacement_of(self.incarnation).map(|one| one.decision);
         for_this > for_other
     }
+
+    /// Whether this incarnation comes from a restore that has left its original in service, and `other`
+    /// does not. That lasts until an operator puts this incarnation in place of `other`.
+    pub fn is_copy_beside(self, other: Self) -> bool {
+        let has_spared_parent = |origin: &IncarnationOrigin| {
+            origin.cause() != IncarnationCause::Drill
+                && self.ancestry.replacement_of(Incarnation(origin.parent)).is_none()
+                && !other.ancestry.origins.contains(origin)
+        };
+        self.incarnation != other.incarnation
+            && self.ancestry.replacement_of(other.incarnation).is_none()
+            && self.ancestry.origins.iter().any(has_spared_parent)
+    }
 }

@@ -10,6 +10,9 @@ use super::segment::HEAD_BYTES;
 
 /// How many segments one listing returns.
 pub const PAGE: usize = 1000;
+/// The file with which a restore asks whether the cluster still runs.
+pub const ROLL_CALL: &str = "roll-call";
+const MAX_ROLL_CALL_BYTES: u64 = 64;
 
 #[derive(Clone)]
 pub struct ArchiveFolder {
@@ -90,6 +93,14 @@ impl ArchiveFolder {
 
     pub(super) async fn read_head(&self, path: &str) -> io::Result<Vec<u8>> {
         self.essential().read(path, Some(HEAD_BYTES)).await
+    }
+
+    pub(super) async fn read_roll_call(&self) -> io::Result<Vec<u8>> {
+        if self.storage.is_directory() {
+            // An NFS client remembers that a file is missing until it looks at the folder again.
+            self.storage.files(&self.prefix).await?;
+        }
+        self.read(ROLL_CALL, Some(MAX_ROLL_CALL_BYTES)).await
     }
 
     pub(super) async fn write(&self, path: &str, bytes: Vec<u8>) -> io::Result<()> {

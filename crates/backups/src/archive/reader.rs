@@ -22,6 +22,7 @@ use super::reading::{
     Goal, ReadHistory, ReadOptions, Reading, Restored, drop_remnants, drop_superseded,
 };
 use super::replayed::Replayed;
+use super::roll_call::RollCall;
 use super::segment::{Segment, wrapped_root_keys};
 
 /// So many of the last segments are asked for the seals and the time, since some may be damaged.
@@ -145,6 +146,16 @@ impl ArchiveReader {
     /// Returns the ancestry in the last segments, which is not verified. Version 0.4.0 wrote none.
     pub fn claimed_ancestry(&self) -> Option<&Ancestry> {
         self.last_headers.iter().find_map(|header| header.ancestry.as_ref())
+    }
+
+    /// Prepares the question whether a cluster still writes here. This makes no request.
+    pub fn roll_call(&self) -> RollCall {
+        RollCall {
+            folder: self.folder.clone(),
+            known_segments: self.listing.files.iter().filter_map(File::segment).collect(),
+            ended_at: self.claimed_end().unwrap_or_default().1,
+            expects_answer: self.last_headers.first().is_none_or(|it| it.answers_roll_calls),
+        }
     }
 
     /// Returns the sets of seals that the cluster has had, the newest first. That opens everything.

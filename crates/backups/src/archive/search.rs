@@ -104,6 +104,10 @@ fn follows(later: &ArchiveReader, earlier: &ArchiveReader) -> bool {
     if claim(earlier).succeeds(claim(later)) {
         return false;
     }
+    let is_copy = claim(later).is_copy_beside(claim(earlier));
+    if is_copy || claim(earlier).is_copy_beside(claim(later)) {
+        return !is_copy;
+    }
     // Without a recorded decision, one must begin after the other has ended, in the log and in time.
     let Some((index, time)) = earlier.claimed_end() else { return false };
     later.bases().first().is_some_and(|base| index < base.index && time <= base.time)

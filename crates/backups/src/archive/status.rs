@@ -41,6 +41,9 @@ pub struct PlaceStatus {
     /// Whether the last attempt to find the end, or to write a segment, has failed.
     pub(super) is_unavailable: bool,
     pub(super) is_drill: bool,
+    pub(super) answers_roll_calls: bool,
+    /// The log index with which this node has last answered a roll call, and when.
+    pub(super) roll_call_answer: Option<(u64, Instant)>,
     /// A restore may fail until the place has a base after this log index.
     pub(super) damaged_through: Option<u64>,
     /// Whether a segment beyond the end cannot be verified.

@@ -29,14 +29,16 @@ pub fn how_to_search(config: &Config) -> Vec<String> {
     chart.map(|chart| Step::list(&chart.search_further())).unwrap_or_default()
 }
 
-pub fn how_to_choose(config: &Config, proposed: &str) -> String {
+pub fn how_to_choose(config: &Config, proposed: Option<&str>) -> String {
+    let aim = if proposed.is_some() { "To accept the plan" } else { "To choose" };
+    let proposed = proposed.unwrap_or("HISTORY");
     match Chart::detect(config) {
         Some(chart) if chart.container != Container::Node => format!(
-            "To accept the plan, run `{}`, and repeat the upgrade with `--set recovery.choose={proposed}`.",
+            "{aim}, run `{}`, and repeat the upgrade with `--set recovery.choose={proposed}`.",
             chart.delete_jobs()
         ),
         _ => format!(
-            "To accept the plan, repeat the command with `--choose {proposed}`. To see the plan for \
+            "{aim}, repeat the command with `--choose {proposed}`. To see the plan for \
              another history, add `--plan --choose HISTORY`."
         ),
     }

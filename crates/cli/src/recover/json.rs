@@ -3,7 +3,7 @@
 use keystead_recovery::{Action, Plan, Shortfall, Source, Survey};
 use serde_json::{Value, json};
 
-pub fn describe(survey: &Survey, plan: Option<&Plan>) -> Value {
+pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> Value {
     let histories = (0..survey.histories.len()).map(|position| history(survey, position));
     let unread = survey.unread.iter().map(|unread| {
         json!({
@@ -21,7 +21,8 @@ pub fn describe(survey: &Survey, plan: Option<&Plan>) -> Value {
             Action::Begin => "Begin",
         };
         json!({
-            "History": survey.name_of(plan.history),
+            "History": contenders.is_empty().then(|| survey.name_of(plan.history)),
+            "Candidates": Value::from_iter(contenders.iter().map(|at| survey.name_of(*at))),
             "Action": action,
             "NeedsChoice": plan.needs_choice(),
             "Cautions": Value::from_iter(plan.cautions.iter().map(ToString::to_string)),

@@ -6,6 +6,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
@@ -50,6 +51,9 @@ pub struct RecoverArguments {
     /// Restore into an empty data directory as a drill, which writes to no storage location and replaces no cluster.
     #[arg(long)]
     drill: bool,
+    /// Replace the original cluster even if it still writes to its archive.
+    #[arg(long, conflicts_with = "drill")]
+    replace_original: bool,
     /// Do not ask for confirmation. This does not choose between histories.
     #[arg(long)]
     yes: bool,
@@ -82,13 +86,18 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         Scope { asks_members: !arguments.drill, ..Scope::everything(access, &arguments.from) };
     let surveyed = Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?;
     let survey = &surveyed.survey;
+    let contenders_of = |plan: &Plan| match arguments.choose {
+        Some(_) => Vec::new(),
+        None => survey.contenders(plan),
+    };
     if arguments.output == OutputFormat::Json {
         let position = match &arguments.choose {
             Some(name) => Some(select(survey, Some(name))?),
             None => survey.propose(|_| true),
         };
         let plan = position.map(|position| survey.plan(position));
-        return print_object(true, &json::describe(survey, plan.as_ref()));
+        let contenders = plan.as_ref().map(contenders_of).unwrap_or_default();
+        return print_object(true, &json::describe(survey, plan.as_ref(), &contenders));
     }
     print_lines(&report::histories(survey))?;
     print_lines(&report::gaps(survey))?;
@@ -96,12 +105,20 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         print_lines(&how_to_search(&config))?;
     }
     let mut plan = survey.plan(select(survey, arguments.choose.as_deref())?);
+    let contenders = contenders_of(&plan);
+    if !contenders.is_empty() {
+        print_lines(&report::contenders(survey, &contenders))?;
+        if arguments.plan {
+            return print_line(&format!("Nothing was changed. {}", how_to_choose(&config, None)));
+        }
+        plan = survey.plan(ask_for_history(&arguments, &config, survey, None)?);
+    }
     let advice = steps::Advice {
         config: &config,
         is_running,
         is_drill: arguments.drill,
         salvages: !arguments.no_salvage,
-        is_chosen: arguments.choose.is_some(),
+        is_chosen: arguments.choose.is_some() || !contenders.is_empty(),
         sources: &arguments.from,
     };
     print_lines(&advice.describe_plan(survey, &plan))?;
@@ -113,8 +130,9 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
     if arguments.plan {
         return print_lines(&advice.after_plan(survey, &plan));
     }
-    if plan.needs_choice() && arguments.choose.is_none() {
-        let chosen = ask_for_history(&arguments, &config, survey, &plan)?;
+    if plan.needs_choice() && !advice.is_chosen {
+        let proposed = survey.name_of(plan.history);
+        let chosen = ask_for_history(&arguments, &config, survey, Some(&proposed))?;
         if chosen != plan.history {
             plan = survey.plan(chosen);
             print_lines(&advice.describe_plan(survey, &plan))?;
@@ -147,16 +165,16 @@ fn ask_for_history(
     arguments: &RecoverArguments,
     config: &Config,
     survey: &Survey,
-    plan: &Plan,
+    proposed: Option<&str>,
 ) -> Result<usize> {
-    let proposed = survey.name_of(plan.history);
     ensure!(
         !arguments.yes && stdin().is_terminal(),
         "this plan needs your choice, and --yes is none; nothing was changed. {}",
-        how_to_choose(config, &proposed)
+        how_to_choose(config, proposed)
     );
+    let example = proposed.map(|name| format!(", such as {name}")).unwrap_or_default();
     loop {
-        let name = ask_line(&format!("Enter the history to go on with, such as {proposed}: "))?;
+        let name = ask_line(&format!("Enter the history to go on with{example}: "))?;
         ensure!(!name.is_empty(), "nothing was changed");
         match survey.find(&name) {
             Some(position) => return Ok(position),
@@ -206,6 +224,10 @@ async fn carry_out(
                 cause,
                 salvage_from: others.map(|one| survey.histories[one.other].state.clone()).collect(),
                 may_lack_records: arguments.choose.is_some(),
+                running: match arguments.drill || arguments.replace_original {
+                    true => BTreeSet::new(),
+                    false => surveyed.running_timelines(history.view()).await,
+                },
             };
             let prepared = new.prepare(config, surveyed)?;
             confirm(arguments.yes, "Make this node the only member of the cluster?")?;

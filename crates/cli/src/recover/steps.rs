@@ -120,7 +120,7 @@ impl Advice<'_> {
                 lines.push(
                     "Nothing was changed. Without --plan, the command needs your choice.".into(),
                 );
-                lines.push(how_to_choose(self.config, &survey.name_of(plan.history)));
+                lines.push(how_to_choose(self.config, Some(&survey.name_of(plan.history))));
             }
             _ => lines.push("Nothing was changed. Without --plan, the command does this.".into()),
         }

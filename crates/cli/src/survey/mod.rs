@@ -4,6 +4,7 @@ mod members;
 mod nodes;
 pub mod report;
 mod root_keys;
+mod running;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use keystead_backups::archive::RollCall;
 use keystead_config::Config;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::DATABASE_DIR;
@@ -45,6 +47,7 @@ pub struct Surveyed<'a> {
     pub root_keys: KnownRootKeys<'a>,
     /// The addresses of the members that have not given their state. They may run all the same.
     pub unheard_addresses: BTreeSet<String>,
+    roll_calls: Vec<RollCall>,
 }
 
 impl<'a> Scope<'a> {
@@ -84,6 +87,7 @@ pub async fn take<'a>(
         inventory.extend(Inventory::list(&configured_places(config), &config.region).await);
     }
     inventory.open_archives().await;
+    let roll_calls = running::prepare_roll_calls(config, &inventory);
     if let Some(path) = scope.base {
         add_base(&mut inventory, path).with_context(|| format!("read {}", path.display()))?;
     }
@@ -112,7 +116,7 @@ pub async fn take<'a>(
         members.ask(&mut survey, &mut root_keys).await;
     }
     let unheard_addresses = members.finish(&mut survey);
-    Ok(Surveyed { survey, root_keys, unheard_addresses })
+    Ok(Surveyed { survey, root_keys, unheard_addresses, roll_calls })
 }
 
 enum Named {

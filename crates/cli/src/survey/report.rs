@@ -69,6 +69,24 @@ pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) ->
     lines
 }
 
+/// Describes histories that ran at the same time, and prefers none.
+pub fn contenders(survey: &Survey, positions: &[usize]) -> Vec<String> {
+    let names = Vec::from_iter(positions.iter().map(|position| survey.name_of(*position)));
+    let summary = format!(
+        "Plan: none yet. These histories ran at the same time: {}. Choose the one that your clients \
+         have used.",
+        names.join(", ")
+    );
+    let mut lines = vec![String::new(), summary];
+    for (&position, name) in positions.iter().zip(&names) {
+        lines.extend(shortfalls(survey, position, &survey.shortfalls(position)));
+        for caution in survey.cautions(position) {
+            lines.push(format!("Take care with history {name}: {caution}."));
+        }
+    }
+    lines
+}
+
 /// Returns the changes that an operator must repeat, if the other history has made them.
 pub fn revocations(shortfall: &Shortfall) -> Vec<String> {
     let revoked = shortfall.revocations.iter();
@@ -121,6 +139,10 @@ fn origin(history: &History) -> String {
 fn relation(survey: &Survey, position: usize) -> Option<String> {
     let history = &survey.histories[position];
     let others = || survey.histories.iter().enumerate().filter(|(at, _)| *at != position);
+    let is_relative = |other: &History| other.view().cluster_id() == history.view().cluster_id();
+    if others().any(|(_, other)| is_relative(other) && history.is_undecided_copy_beside(other)) {
+        return Some("It is an undecided copy, restored while its original ran.".to_owned());
+    }
     if let Some((at, _)) = others().find(|(_, other)| other.is_exact && other.continues(history)) {
         return Some(format!("History {} has all its changes.", survey.name_of(at)));
     }

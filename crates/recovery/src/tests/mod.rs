@@ -2,5 +2,6 @@
 
 mod cluster;
 mod decisions;
+mod side_by_side;
 mod unread;
 mod without_lineage;

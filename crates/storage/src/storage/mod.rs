@@ -92,6 +92,10 @@ impl Storage {
         &self.name
     }
 
+    pub fn is_directory(&self) -> bool {
+        self.pace.is_none()
+    }
+
     /// Returns the last component of the location's path, after following links.
     pub async fn last_name(&self) -> Result<String> {
         let path = within(ANSWER_TIMEOUT, self.driver.real_path()).await?;

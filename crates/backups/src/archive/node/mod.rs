@@ -2,6 +2,7 @@
 //!
 //! The `witness` comes first, and decides whether the node serves. Then the `writer` appends segments,
 //! `bases` writes, tests and removes bases, and the `survey` looks at the place once a minute.
+//! `roll_calls` tells a restore elsewhere that the cluster still runs.
 
 mod archiver;
 mod bases;
@@ -11,6 +12,7 @@ mod end;
 mod fork_record;
 mod incarnations;
 mod listing;
+mod roll_calls;
 mod service;
 mod strict;
 mod survey;

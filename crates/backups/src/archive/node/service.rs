@@ -10,15 +10,16 @@ use super::archiver::{
     Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT, IDLE_POLL_INTERVAL, POLL_INTERVAL,
 };
 use super::writer::Writer;
-use super::{bases, fork_record, strict, survey, witness};
+use super::{bases, fork_record, roll_calls, strict, survey, witness};
 use crate::archive::names::ArchiveId;
 use crate::archive::settings::{Archive, ArchivePlace};
 use crate::schedule::Schedule;
 
 /// Keeps the archive in all places, for ever. Its tests run in a child process, if a seal allows that.
 pub async fn run_archive(server: &RegionServer, archive: &Archive, schedule: &Schedule) {
-    let mut work = Vec::new();
+    let mut work: Vec<BoxFuture<'_, ()>> = Vec::new();
     for place in &archive.places {
+        work.push(Box::pin(roll_calls::answer_roll_calls(server.node(), server.keyring(), place)));
         work.push(run_place(server.node(), server.keyring(), place, Some(schedule)));
     }
     join_all(work).await;

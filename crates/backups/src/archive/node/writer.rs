@@ -128,6 +128,10 @@ impl<'a> Writer<'a> {
         }
         let patience = self.patience();
         if view.last_change_index() <= last {
+            let answer = place.lock().roll_call_answer;
+            if let Some((_, answered_at)) = answer.filter(|(index, _)| *index > last) {
+                return Some(answered_at + patience);
+            }
             return Some(self.advanced_at + IDLE_INTERVAL + patience * LONG_PATIENCE);
         }
         if !patience.is_zero() {
@@ -245,6 +249,7 @@ impl<'a> Writer<'a> {
             leader: one.leader().1,
             command_id: one.command_id().map(Vec::from).unwrap_or_default(),
         };
+        let answers_roll_calls = self.archiver.place.lock().answers_roll_calls;
         let header = SegmentHeader {
             archive: folder.id.to_string(),
             path: name.to_string(),
@@ -256,6 +261,7 @@ impl<'a> Writer<'a> {
             sealed_roots: view.wrapped_root_keys().iter().cloned().map(Into::into).collect(),
             ancestry: view.lineage().last_tenure().map(|_| view.lineage().ancestry().clone()),
             last_tenure: view.lineage().last_tenure().copied(),
+            answers_roll_calls,
         };
         folder.write(&header.path, segment::encode(&header, entries, keyring)?).await?;
         self.set_end(Some(End { segment: name, time, tenure: header.last_tenure }));

@@ -208,6 +208,7 @@ impl Cluster {
             sealed_roots: self.roots.iter().cloned().map(Into::into).collect(),
             ancestry: self.ancestry.clone(),
             last_tenure: self.view.lineage().last_tenure().copied(),
+            answers_roll_calls: false,
         };
         self.store.put(&self.path(name), segment::encode(&header, entries, &self.keyring).unwrap());
         self.segments.push(name);

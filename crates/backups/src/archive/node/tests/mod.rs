@@ -3,4 +3,5 @@
 mod copies;
 mod faults;
 mod histories;
+mod roll_calls;
 mod site;

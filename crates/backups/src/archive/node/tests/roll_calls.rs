@@ -1,0 +1,85 @@
+//! A restore finds out whether an idle cluster still runs.
+
+use std::sync::Arc;
+
+use keystead_state::proto::Tick;
+use keystead_state::proto::command::Operation;
+use keystead_storage::ErrorKind;
+use keystead_storage::Operation::{Read, Write};
+use keystead_storage::testkit::{MemoryStore, Refusal};
+use keystead_types::UnixMillis;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::site::{DAILY, Site, files, wait};
+use crate::archive::names::SegmentName;
+use crate::archive::node::roll_calls::answer_roll_calls;
+use crate::archive::{ArchiveFolder, ArchiveReader, RollCall};
+
+/// Without this, a site behaves like one of 0.5.0.
+async fn answer(site: &Site) -> JoinHandle<()> {
+    let (server, place) = (Arc::clone(&site.server), Arc::clone(&site.place));
+    let answering = tokio::spawn(async move {
+        answer_roll_calls(server.node(), server.keyring(), &place).await;
+    });
+    wait(20).await;
+    site.change(1).await;
+    answering
+}
+
+async fn open(store: &MemoryStore, site: &Site) -> RollCall {
+    let folder = ArchiveFolder::new(store.storage("restore"), format!("{}/", site.id()), site.id());
+    ArchiveReader::open(folder).await.unwrap().roll_call()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_cluster_answers_each_call_and_a_lost_one_costs_seconds() {
+    let store = MemoryStore::new(1);
+    let site = Site::new(&store, DAILY).await;
+    let answering = answer(&site).await;
+    // The restoring machine's clock plays no part.
+    for now in [UnixMillis(0), UnixMillis(u64::MAX)] {
+        assert!(open(&store, &site).await.finds_writer(now).await.unwrap());
+    }
+    let call = open(&store, &site).await;
+    answering.abort();
+    site.stop().await;
+    let began = Instant::now();
+    assert!(!call.finds_writer(UnixMillis(0)).await.unwrap());
+    assert!(began.elapsed().as_secs() < 15);
+    assert!(files(&store, "roll-call").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn leftover_files_do_not_hide_a_running_cluster() {
+    let store = MemoryStore::new(1);
+    let site = Site::new(&store, DAILY).await;
+    let _answering = answer(&site).await;
+    let before = files(&store, ".segment").len();
+    store.put(&format!("{}/roll-call", site.id()), "interrupted");
+    wait(30).await;
+    assert_eq!(files(&store, ".segment").len(), before + 1);
+
+    let far_ahead = SegmentName { last: 900_000, count: 1, id: 1 };
+    store.put(&format!("{}/{far_ahead}", site.id()), Vec::new());
+    assert!(open(&store, &site).await.finds_writer(UnixMillis(0)).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_cannot_be_asked_is_found_by_its_idle_segment() {
+    for operation in [None, Some(Read), Some(Write)] {
+        let store = MemoryStore::new(1);
+        let site = Site::new(&store, DAILY).await;
+        if operation.is_some() {
+            let prefix = format!("{}/roll-call", site.id());
+            let refusal = Refusal { operation, prefix, kind: ErrorKind::Refused };
+            store.change_faults(|faults| faults.refusals.push(refusal));
+            let _answering = answer(&site).await;
+        }
+        let call = open(&store, &site).await;
+        site.propose(Operation::Tick(Tick {})).await;
+        let now = site.server.view().clock();
+        assert!(!call.finds_writer(now.plus(UnixMillis::DAY_MS)).await.unwrap());
+        assert!(call.finds_writer(now).await.unwrap(), "{operation:?}");
+    }
+}

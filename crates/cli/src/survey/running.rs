@@ -1,0 +1,61 @@
+//! Asks the archives which of a cluster's timelines still run.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use keystead_backups::archive::RollCall;
+use keystead_config::Config;
+use keystead_recovery::{Inventory, SourceKind};
+use keystead_state::View;
+use keystead_types::Incarnation;
+
+use super::Surveyed;
+use crate::output::escape_controls;
+use crate::secret::eprint_line;
+
+/// A new timeline can stop only the clusters that archive where it will archive itself.
+pub fn prepare_roll_calls(config: &Config, inventory: &Inventory) -> Vec<RollCall> {
+    let mut calls = Vec::new();
+    for destination in config.backups.iter().flat_map(|backups| &backups.archive_destinations) {
+        let place = destination.storage().name().trim_end_matches('/');
+        for reader in inventory.archives.iter().filter_map(|archive| archive.reader.as_ref()) {
+            let is_there = reader.folder.location == format!("{place}/{}", reader.folder.id);
+            if is_there && !reader.is_wholly_hidden() {
+                calls.push(reader.roll_call());
+            }
+        }
+    }
+    calls
+}
+
+impl Surveyed<'_> {
+    /// Returns the timelines of the cluster of `view` that have archived since the survey began.
+    pub async fn running_timelines(&self, view: &View) -> BTreeSet<Incarnation> {
+        // Members that have answered are known not to serve, but may still archive their last entries.
+        let members = self.survey.nodes().filter(|(source, _)| source.kind == SourceKind::Member);
+        let compared = BTreeSet::from_iter(members.map(|(source, _)| source.incarnation));
+        let calls = Vec::from_iter(self.roll_calls.iter().filter(|call| {
+            let id = &call.folder.id;
+            Some(id.cluster) == view.cluster_id() && !compared.contains(&id.incarnation)
+        }));
+        if !calls.is_empty() {
+            eprint_line(
+                "Checking whether the original cluster still writes to its archive. This takes \
+                 about 10 seconds, or up to 70 if the cluster cannot be asked.",
+            );
+        }
+        let now = keystead_region::clock::now();
+        let answers = join_all(calls.iter().map(|call| call.finds_writer(now))).await;
+        let mut running = BTreeSet::new();
+        for (call, answer) in calls.into_iter().zip(answers) {
+            match answer {
+                Ok(is_running) => running.extend(is_running.then_some(call.folder.id.incarnation)),
+                Err(error) => eprint_line(&escape_controls(&format!(
+                    "warning: cannot list {}, so its cluster counts as gone: {error}.",
+                    call.folder.location
+                ))),
+            }
+        }
+        running
+    }
+}

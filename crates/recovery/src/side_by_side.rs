@@ -1,0 +1,75 @@
+//! Clusters that run, or have run, at the same time. Only an operator knows which is the real one.
+
+use std::collections::BTreeSet;
+
+use keystead_state::View;
+use keystead_state::proto::ChooseHistory;
+use keystead_types::Incarnation;
+
+use crate::descent::{changed_beside, identifying_tenure};
+use crate::history::History;
+use crate::plan::Plan;
+use crate::survey::Survey;
+
+impl Survey {
+    /// Whether a restore of `chosen` is only a copy, because its original is among the `running`
+    /// incarnations. For an old backup, the original is the incarnation that has taken over since.
+    pub fn has_running_original(&self, chosen: &View, running: &BTreeSet<Incarnation>) -> bool {
+        let own = chosen.incarnation();
+        let has_taken_over = |other: &View| {
+            running.contains(&other.incarnation())
+                && other.lineage().ancestry().replacement_of(own).is_some()
+        };
+        // An operator who goes back to a member's disk does so against its successor.
+        let is_member = self.nodes().any(|(source, _)| source.incarnation == own);
+        running.contains(&own)
+            || (!is_member && self.relatives_of(chosen).map(History::view).any(has_taken_over))
+    }
+
+    /// Like [`Self::choice_for_successor_of`], but decides nothing against the `running` incarnations.
+    pub fn choice_sparing(&self, chosen: &View, running: &BTreeSet<Incarnation>) -> ChooseHistory {
+        if self.has_running_original(chosen, running) {
+            return ChooseHistory::default();
+        }
+        let mut choice = self.choice_for_successor_of(chosen);
+        choice.replaced.retain(|one| !running.contains(&Incarnation(one.incarnation)));
+        for other in self.relatives_of(chosen).map(History::view) {
+            if running.contains(&other.incarnation()) {
+                choice.abandoned.retain(|one| *one != identifying_tenure(other));
+            }
+        }
+        choice
+    }
+
+    /// Returns the positions of the best plan's history and of those that ran at the same time, in the
+    /// survey's order. If there are any, a command proposes none of them.
+    pub fn contenders(&self, best: &Plan) -> Vec<usize> {
+        let history = &self.histories[best.history];
+        let others = self.others(best.history).filter(|(_, other)| contends_with(history, other));
+        let mut found = Vec::from_iter(others.map(|(position, _)| position));
+        if found.is_empty() || !best.needs_choice() {
+            return Vec::new();
+        }
+        found.push(best.history);
+        found.sort_unstable();
+        found
+    }
+}
+
+fn contends_with(best: &History, other: &History) -> bool {
+    if best.is_undecided_copy_beside(other) {
+        return true;
+    }
+    let has_drill = best.view().lineage().is_drill() || other.view().lineage().is_drill();
+    if best.serves() || has_drill || best.has_abandoned(other) {
+        return false;
+    }
+    if best.view().incarnation() == other.view().incarnation() {
+        // Only the disks of members can tell a cluster from its clone.
+        return best.rivals(other) && best.nodes().chain(other.nodes()).next().is_none();
+    }
+    other.is_undecided_copy_beside(best)
+        || best.rivals(other)
+        || changed_beside(best.view(), other.view())
+        || changed_beside(other.view(), best.view())
+}

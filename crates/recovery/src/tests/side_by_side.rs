@@ -1,0 +1,88 @@
+//! Restores beside a cluster that still runs.
+
+use std::collections::BTreeSet;
+
+use keystead_state::proto::IncarnationCause;
+use keystead_state::proto::command::Operation;
+
+use super::cluster::{
+    Cluster, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
+};
+use crate::{Action, Survey};
+
+/// Restores the first of the archives.
+fn restore(id: u64, archives: &[&Cluster], running: &[&Cluster]) -> Cluster {
+    let running = BTreeSet::from_iter(running.iter().map(|one| one.view.incarnation()));
+    let choice = survey_of_archives(archives).choice_sparing(&archives[0].view, &running);
+    archives[0].begin(id, IncarnationCause::Restore, choice)
+}
+
+fn replaces(one: &Cluster, other: &Cluster) -> bool {
+    one.view.lineage().ancestry().replacement_of(other.view.incarnation()).is_some()
+}
+
+fn count_contenders(survey: &Survey) -> usize {
+    survey.contenders(&survey.plan(survey.propose(|_| true).unwrap())).len()
+}
+
+#[test]
+fn a_copy_does_not_stand_for_its_idle_original() {
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]);
+    let recovered_copy = restore(10, &[&copy, &original], &[&original]);
+    for copy in [&copy, &recovered_copy] {
+        assert!(!replaces(copy, &original));
+        for archives in [[&original, copy], [copy, &original]] {
+            let survey = survey_of_archives(&archives);
+            assert!(proposal(&survey, &original).needs_choice());
+            assert_eq!(count_contenders(&survey), 2);
+        }
+    }
+}
+
+#[test]
+fn a_successor_is_not_proposed_if_the_original_made_changes_beside_it() {
+    let original = Cluster::new();
+    let successor = restore(9, &[&original], &[]).revoke(2);
+    assert_eq!(count_contenders(&survey_of_archives(&[&original, &successor])), 0);
+
+    let original = original.add_account(3).revoke(1);
+    let survey = survey_of_archives(&[&original, &successor]);
+    assert_eq!(count_contenders(&survey), 2);
+    assert!(listed_revocations(&plan_for(&survey, &successor)).contains(&"AK1"));
+    assert!(listed_revocations(&plan_for(&survey, &original)).contains(&"AK2"));
+}
+
+#[test]
+fn a_choice_on_either_cluster_ends_the_question() {
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]);
+    for (kept, other, contenders) in [(&original, &copy, 0), (&copy, &original, 2)] {
+        let mut survey = survey_of_archives(&[other]);
+        kept.add_to(&mut survey, serving_node(1));
+        let plan = plan_for(&survey, kept);
+        assert_eq!((plan.action, plan.needs_choice()), (Action::Keep, true));
+        assert_eq!(count_contenders(&survey), contenders);
+
+        let decided = kept.after(Operation::ChooseHistory(survey.choice_for(&kept.view)));
+        assert!(replaces(&decided, other));
+        assert!(!proposal(&survey_of_archives(&[other, &decided]), &decided).needs_choice());
+    }
+}
+
+#[test]
+fn a_running_copy_does_not_keep_a_lost_original_from_being_replaced() {
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]);
+    let successor = restore(10, &[&original, &copy], &[&copy]);
+    assert!(replaces(&successor, &original) && !replaces(&successor, &copy));
+}
+
+#[test]
+fn a_backup_of_an_earlier_timeline_does_not_replace_the_one_that_runs() {
+    let first = Cluster::new();
+    let second = restore(9, &[&first], &[]).revoke(1);
+    let copy = restore(10, &[&first, &second], &[&second]);
+    assert!(!replaces(&copy, &second));
+    assert!(proposal(&survey_of_archives(&[&copy, &second]), &second).needs_choice());
+}
