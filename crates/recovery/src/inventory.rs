@@ -4,7 +4,9 @@ use std::io;
 use std::time::SystemTime;
 
 use futures::future::{BoxFuture, join_all};
-use keystead_backups::archive::{ArchiveFolder, ArchiveId, ArchiveReader, find_archives};
+use keystead_backups::archive::{
+    ArchiveFolder, ArchiveId, ArchiveReader, find_archives, stray_links,
+};
 use keystead_backups::backup_name::{parse_creation_time, parse_name};
 use keystead_storage::{ErrorKind, Storage};
 use keystead_types::{Region, UnixMillis};
@@ -25,6 +27,8 @@ pub struct Inventory {
     pub archives: Vec<ListedArchive>,
     pub backups: Vec<ListedBackup>,
     pub unread: Vec<Unread>,
+    /// Sentences for the notes of the survey.
+    pub(crate) notes: Vec<String>,
 }
 
 pub struct ListedArchive {
@@ -66,6 +70,7 @@ impl Inventory {
             }
         }
         self.unread.extend(more.unread);
+        self.notes.extend(more.notes);
     }
 
     /// Lists the files of each archive. A survey does so before it asks the members: otherwise the archive
@@ -104,8 +109,13 @@ impl Inventory {
     async fn list_backups(&mut self, place: &Place, region: &Region) -> io::Result<()> {
         let mut folders = vec![String::new()];
         if place.is_named {
+            let stray = stray_links(&place.storage, region).await?;
             for name in place.storage.folders("").await? {
-                if name != "lost+found" && ArchiveId::parse(&name).is_none() {
+                if stray.contains(&name) {
+                    let place = place.storage.name();
+                    self.notes
+                        .push(format!("Skipping the broken symbolic link {name} in {place}."));
+                } else if name != "lost+found" && ArchiveId::parse(&name).is_none() {
                     folders.push(format!("{name}/"));
                 }
             }

@@ -55,7 +55,8 @@ impl Survey {
         settings: ReadSettings<'a>,
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
-            let Inventory { mut archives, backups, unread } = inventory;
+            let Inventory { mut archives, backups, unread, notes } = inventory;
+            self.notes.extend(notes);
             self.unread.extend(unread);
             archives.retain(|archive| archive.claim().index.is_some());
             archives.sort_by_key(|one| std::cmp::Reverse((one.is_named, one.claim().time)));

@@ -163,7 +163,10 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
         match type_of(&entry).map_err(unknown)? {
             Some(kind) if kind.is_dir() => paths.push(format!("{folder}{name}/")),
             Some(kind) if kind.is_file() => paths.push(format!("{folder}{name}")),
-            // A broken link may stand for either. It fails only the callers that need its contents.
+            Some(kind) if kind.is_symlink() && leads_to_backup(&entry) => {
+                paths.push(format!("{folder}{name}"));
+            }
+            // Another broken link may stand for either. It fails only the callers that need its contents.
             Some(kind) if kind.is_symlink() => {
                 paths.extend([format!("{folder}{name}"), format!("{folder}{name}/")]);
             }
@@ -172,6 +175,21 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     }
     paths.sort_unstable();
     Ok(paths)
+}
+
+fn leads_to_backup(link: &DirEntry) -> bool {
+    let target = fs::read_link(link.path()).unwrap_or_default();
+    [link.path(), target].iter().any(|path| path.extension().is_some_and(|it| it == "backup"))
+}
+
+/// Whether this is a broken link, such as `latest`, under a name that no part of an archive has.
+fn is_stray_link(root: &Path, path: &str) -> bool {
+    let path = path.trim_end_matches('/');
+    let name = path.rsplit('/').next().unwrap_or_default();
+    let may_be_ours = matches!(name, "bases" | "segments")
+        || name.starts_with("archive-")
+        || name.starts_with(|first: char| first.is_ascii_digit());
+    !may_be_ours && root.join(path).is_symlink() && !root.join(path).exists()
 }
 
 /// Fails if the path of a folder leads through a broken link, as to a disk that is not mounted.
@@ -212,6 +230,9 @@ fn collect_files(
     for path in paths_in(root, folder)? {
         if found.len() >= limit {
             break;
+        }
+        if is_stray_link(root, &path) {
+            continue;
         }
         if path.ends_with('/') && (*path > *after || after.starts_with(&path)) {
             collect_files(root, &path, after, limit, found)?;

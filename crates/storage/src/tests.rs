@@ -250,7 +250,10 @@ async fn a_broken_link_fails_only_the_listings_that_lead_through_it() {
     std::os::unix::fs::symlink("removed", dir.path().join("link")).unwrap();
     assert_eq!(storage.files("").await.unwrap(), ["copy", "link"]);
     assert_eq!(storage.folders("").await.unwrap(), ["link"]);
-    for folder in ["", "link/", "link/segments/"] {
+    std::os::unix::fs::symlink("removed.backup", dir.path().join("latest")).unwrap();
+    assert_eq!(storage.broken_links("").await.unwrap(), ["link"]);
+    assert_eq!(storage.list("", "", usize::MAX).await.unwrap(), ["copy"]);
+    for folder in ["link/", "link/segments/"] {
         let error = storage.list(folder, "", usize::MAX).await.unwrap_err();
         assert!(error.to_string().contains("link is a broken symbolic link"), "{error}");
     }

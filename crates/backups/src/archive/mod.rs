@@ -40,6 +40,6 @@ pub use reader::{ArchiveReader, ArchiveTestError};
 pub use reading::{ReadOptions, Restored, drop_superseded};
 pub use replayed::{Finding, Replayed, Stop};
 pub use roll_call::RollCall;
-pub use search::{find_archive, find_archives};
+pub use search::{find_archive, find_archives, stray_links};
 pub use settings::{Archive, ArchivePlace, Retention};
 pub use status::PlaceStatus;

@@ -4,12 +4,41 @@ use std::io;
 
 use keystead_state::IncarnationClaim;
 use keystead_state::proto::Ancestry;
-use keystead_storage::Storage;
-use keystead_types::Region;
+use keystead_storage::{ErrorKind, Storage};
+use keystead_types::{Incarnation, Region};
 
 use super::folder::ArchiveFolder;
 use super::names::ArchiveId;
 use super::reader::ArchiveReader;
+use crate::backup_name::parse_name;
+
+/// Returns the broken links in `place` that a search may pass over, because they hide no archive.
+///
+/// A link may hide one if it has an archive's name, or if it may be the directory of a node. The latter
+/// is ruled out if the place has the cluster's files itself, and no directory in it has an archive.
+pub async fn stray_links(place: &Storage, region: &Region) -> io::Result<Vec<String>> {
+    let is_archive = |name: &String| ArchiveId::parse(name).is_some();
+    let mut links = place.broken_links("").await?;
+    links.retain(|name| !is_archive(name));
+    if links.is_empty() {
+        return Ok(links);
+    }
+    let folders = place.folders("").await?;
+    for name in &folders {
+        if is_archive(name) || links.contains(name) || name == "lost+found" {
+            continue;
+        }
+        let below = place.folders(&format!("{name}/")).await?;
+        if below.iter().any(is_archive) {
+            return Ok(Vec::new());
+        }
+    }
+    let (own_name, files) = (place.last_name().await?, place.files("").await?);
+    let has_own_files = is_archive(&own_name)
+        || folders.iter().any(is_archive)
+        || files.iter().any(|name| parse_name(region, name).is_some());
+    Ok(if has_own_files { links } else { Vec::new() })
+}
 
 /// Returns the archive that `place` names, or those of the Region in it. With `looks_below`, it
 /// also searches one level down, where each node may have a directory of its own.
@@ -24,6 +53,7 @@ pub async fn find_archives(
         return Ok(vec![folder(String::new(), id)]);
     }
     let names = place.folders_with_hidden("").await?;
+    let stray = if looks_below { stray_links(place, region).await? } else { Vec::new() };
     let mut found = Vec::new();
     let is_archive = |names: &[String]| {
         ["bases", "segments"].iter().all(|it| names.iter().any(|name| name == it))
@@ -32,7 +62,7 @@ pub async fn find_archives(
     for name in names {
         if let Some(id) = ArchiveId::parse(&name) {
             found.push(folder(format!("{id}/"), id));
-        } else if looks_below && name != "lost+found" {
+        } else if looks_below && name != "lost+found" && !stray.contains(&name) {
             let below = place.folders_with_hidden(&format!("{name}/")).await?;
             renamed = renamed.or_else(|| is_archive(&below).then(|| name.clone()));
             let ids = below.iter().filter_map(|name| ArchiveId::parse(name));
@@ -51,16 +81,39 @@ pub async fn find_archives(
 
 /// Returns the archive that `place` names, or the one in it that the cluster uses now.
 pub async fn find_archive(place: &Storage, region: &Region) -> io::Result<Option<ArchiveReader>> {
-    choose_archive(find_archives(place, region, true).await?).await
+    let (mut archives, mut deleted) = (Vec::new(), Vec::new());
+    for folder in find_archives(place, region, true).await? {
+        match ArchiveReader::open(folder.clone()).await {
+            Ok(archive) => archives.push(archive),
+            Err(error) => {
+                // The caller may be allowed to list the versions of deleted files, but not to read them.
+                let is_refused = ErrorKind::of(&error) == Some(ErrorKind::Refused);
+                if !is_refused || !folder.retained_paths().await?.is_empty() {
+                    return Err(error);
+                }
+                deleted.push((folder.id, error));
+            }
+        }
+    }
+    let chosen = choose_archive(archives)?;
+    for (id, error) in deleted {
+        if chosen.as_ref().is_none_or(|archive| may_follow(&id, archive)) {
+            return Err(error);
+        }
+    }
+    Ok(chosen)
+}
+
+/// Whether an archive of which only the name is known may be a later one than `known`.
+fn may_follow(unread: &ArchiveId, known: &ArchiveReader) -> bool {
+    unread.cluster == known.folder.id.cluster
+        && unread.incarnation != Incarnation::FIRST
+        && claim(known).ancestry.replacement_of(unread.incarnation).is_none()
 }
 
 /// Chooses the archive that follows all others. The newest one is not enough: it may be that of a new
 /// and empty cluster.
-async fn choose_archive(folders: Vec<ArchiveFolder>) -> io::Result<Option<ArchiveReader>> {
-    let mut archives = Vec::new();
-    for folder in folders {
-        archives.push(ArchiveReader::open(folder).await?);
-    }
+fn choose_archive(mut archives: Vec<ArchiveReader>) -> io::Result<Option<ArchiveReader>> {
     archives.retain(|archive| archive.claimed_end().is_some());
     if archives.is_empty() {
         return Ok(None);

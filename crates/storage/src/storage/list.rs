@@ -32,6 +32,18 @@ impl Storage {
         Ok(names_in(folder, &listing.folders))
     }
 
+    /// Returns the names of the broken symbolic links in `folder` that may stand for folders.
+    pub async fn broken_links(&self, folder: &str) -> Result<Vec<String>> {
+        if !self.is_directory() {
+            return Ok(Vec::new());
+        }
+        // A directory lists such a link both as a file and as a folder.
+        let files = self.files(folder).await?;
+        let mut links = self.folders(folder).await?;
+        links.retain(|name| files.contains(name));
+        Ok(links)
+    }
+
     /// Also returns the folders whose files are all hidden, if the store lists versions.
     pub async fn folders_with_hidden(&self, folder: &str) -> Result<Vec<String>> {
         let mut paths = self.all_pages(Operation::List, entries_of(folder)).await?.folders;

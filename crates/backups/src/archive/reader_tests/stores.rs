@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use keystead_storage::testkit::{Faults, Refusal};
 use keystead_storage::{ErrorKind, Operation};
+use keystead_types::Incarnation;
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
-use crate::archive::{ArchiveReader, ArchiveTestError, ReadOptions, find_archives};
+use crate::archive::{ArchiveReader, ArchiveTestError, ReadOptions, find_archive, find_archives};
 
 /// Returns a cluster with bases after the segments 0, 4 and 8 of 12.
 fn archived(seed: u64) -> Cluster {
@@ -160,4 +161,22 @@ async fn one_history_is_read_once_and_in_parallel() {
     let files = cluster.store.paths().len();
     assert_eq!(cluster.store.requests().len() - earlier_requests, files);
     assert_eq!(*reports.lock().unwrap(), Vec::from_iter((1..=files).map(|done| (done, files))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_archive_that_cannot_be_read_matters_only_if_it_may_be_the_later_one() {
+    for is_later_deleted in [false, true] {
+        let first = archived(0);
+        let mut later = first.fork();
+        later.id.incarnation = Incarnation(9);
+        later.run(1);
+        let deleted = if is_later_deleted { later.id.to_string() } else { first.id.to_string() };
+        for path in first.store.paths().iter().filter(|path| path.starts_with(&deleted)) {
+            first.store.hide(path);
+        }
+        refuse_reads(&first, deleted, ErrorKind::Refused);
+        let found = find_archive(&first.store.storage("reader"), &first.id.region).await;
+        let found = found.ok().map(|archive| archive.unwrap().folder.id);
+        assert_eq!(found, (!is_later_deleted).then(|| later.id.clone()));
+    }
 }
