@@ -453,7 +453,7 @@ groups:
         annotations:
           summary: "{{ $labels.place }} has another history of the cluster of {{ $labels.instance }}."
           runbook: >-
-            A clone, a former site or a successor may serve, with other keys and rights; `keystead backup schedule`
+            A clone, a restored copy, a former site or a successor may serve, with other keys and rights; `keystead backup schedule`
             says which. Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
             See docs/recover/rolled-back-cluster.md#if-there-are-two-clusters.
 
