@@ -151,6 +151,27 @@ def test_a_renamed_archive_is_not_overlooked_and_a_link_is_followed(cluster, kms
     assert opens(restore(node, cluster.place), blob)
 
 
+def test_a_broken_link_stops_a_restore_only_if_it_could_hide_an_archive(cluster, kms, key):
+    [node], [archive], blob = cluster.nodes, cluster.place.glob("archive-*"), encrypt(kms, key)
+    await_archived(node)
+    lose_site(cluster)
+    for link, source in [
+        (archive / "segments/0000000000000001", cluster.place),
+        (archive.with_name(archive.name[:-1] + "f"), cluster.place),
+        (cluster.place.with_name("node-2"), cluster.place.parent),
+    ]:
+        link.symlink_to("unmounted/disk")
+        assert "broken symbolic link" in refusal(node, source, "--drill")
+        link.unlink()
+
+    for folder in cluster.place, archive, archive / "bases":
+        (folder / "latest").symlink_to("removed")
+    (cluster.place.parent / "latest").symlink_to("place/removed.backup")
+    for source in cluster.place.parent, cluster.place, archive:
+        node.done("backup", "verify", source)
+    assert opens(restore(node, cluster.place), blob)
+
+
 def test_only_the_new_seal_opens_the_segments_after_root_rotate(cluster, kms, tmp_path):
     [node], old, new = cluster.nodes, tmp_path / "old", tmp_path / "new"
     old.write_text(PASSPHRASE)

@@ -82,8 +82,26 @@ def lose_site(cluster):
     return cluster.nodes[0]
 
 
+def spare_machine(cluster):
+    """Returns an empty node with the cluster's storage locations, which knows no member."""
+    node = cluster.add(len(cluster.nodes) + 1, {"cluster": {"seeds": []}})
+    return node.configure()
+
+
+def survey(node):
+    return json.loads(node.done("recover", "--plan", "--output", "json"))
+
+
+def history_of_timeline(found, timeline):
+    histories = [one for one in found["Histories"] if one["Incarnation"] == timeline]
+    return max(histories, key=lambda one: one["Index"])["Name"]
+
+
 def restore(node, source, *how):
     """Returns a client of the restored node."""
+    if node.program is None and not node.cluster.running and "--drill" not in how:
+        # This saves the ten seconds in which the command waits for the original.
+        how += ("--replace-original",)
     node.done("backup", "restore", source, "--yes", *how)
     return node.start().client()
 

@@ -1,0 +1,65 @@
+"""A restore without --drill, while the original cluster runs."""
+
+import pytest
+from support.archive_sites import (
+    PATIENCE_SECONDS,
+    archiving,
+    await_archived,
+    history_of_timeline,
+    new_key,
+    restore,
+    spare_machine,
+    survey,
+    until,
+)
+from support.node import eventually
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with archiving(tmp_path) as cluster:
+        yield cluster
+
+
+def await_alert(node):
+    until(node, lambda place: "no operator has decided" in str(place["Failures"]))
+
+
+def assert_replaced(node):
+    node.kill()
+    node.launch()
+    eventually(lambda: "was replaced" in node.last_words(), PATIENCE_SECONDS, node.last_words)
+    assert not node.is_ready
+
+
+def test_a_copy_takes_over_only_by_a_choice(cluster):
+    original, copy, empty = cluster.nodes[0], spare_machine(cluster), spare_machine(cluster)
+    keys = [new_key(original.client()) for _ in range(2)]
+    await_archived(original)
+    restore(copy, cluster.place)
+    for node, key in zip((original, copy), keys, strict=True):
+        node.client().disable_key(KeyId=key)
+        await_archived(node)
+
+    plan = survey(empty)["Plan"]
+    assert plan["History"] is None and len(plan["Candidates"]) == 2
+    asked = empty.run("recover", "--yes")
+    assert asked.returncode == 1
+    assert all(f"key {key}: disabled there" in asked.stdout for key in keys), asked.stdout
+    verified = empty.run("backup", "verify", cluster.place)
+    assert verified.returncode == 0 and original.status()["Incarnation"] in verified.stderr
+    await_alert(original.restart())
+    await_alert(copy)
+
+    assert copy.run("recover", "--yes").returncode == 1
+    chosen = history_of_timeline(survey(copy), copy.status()["Incarnation"])
+    copy.done("recover", "--yes", "--choose", chosen)
+    await_archived(copy)
+    assert_replaced(original)
+
+
+def test_a_flag_replaces_an_original_that_runs(cluster):
+    successor = spare_machine(cluster)
+    restore(successor, cluster.place, "--replace-original")
+    await_archived(successor)
+    assert_replaced(cluster.nodes[0])
