@@ -107,6 +107,7 @@ def restores(folder, changes):
         for place in [folder / "tenth", cluster.place] * 3:
             archive_sites.lose_site(cluster)
             command = binary(), "backup", "restore", place, "--yes", "--config", node.configuration
+            command += ("--replace-original",)
             # The disk must not still be busy with the round before.
             os.sync()
             began = time.monotonic()

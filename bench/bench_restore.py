@@ -67,6 +67,7 @@ def restore_week(cluster, folder, keys):
         node.own = {"backup": {"copy_to": [place], "s3_endpoint": bucket.endpoint}}
         node.configure()
         command = binary(), "backup", "restore", place, "--yes", "--config", node.configuration
+        command += ("--replace-original",)
         began = time.monotonic()
         subprocess.run(command, env=clean_environment(**CREDENTIALS), stdout=sys.stderr, check=True)
         seconds = time.monotonic() - began

@@ -44,7 +44,8 @@ impl Surveyed<'_> {
                  about 10 seconds, or up to 70 if the cluster cannot be asked.",
             );
         }
-        let now = keystead_region::clock::now();
+        // The wait is in real time, so the clock that tests can move does not apply.
+        let now = keystead_aws_client::now();
         let answers = join_all(calls.iter().map(|call| call.finds_writer(now))).await;
         let mut running = BTreeSet::new();
         for (call, answer) in calls.into_iter().zip(answers) {
