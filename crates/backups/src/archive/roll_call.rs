@@ -1,7 +1,7 @@
 //! Finds out whether a cluster still writes to its archive, before a restore replaces that cluster.
 //!
 //! An idle cluster writes only once a minute. So the restore puts a file with random contents into the
-//! archive's folder, and each node that sees the file answers with a segment. ADR 13 has the reasons.
+//! archive's folder, and each node that sees the file answers with segments. ADR 13 has the reasons.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use keystead_types::UnixMillis;
 use tokio::time::{Instant, sleep};
 
-use super::folder::{ArchiveFolder, PAGE, ROLL_CALL, random_id};
+use super::folder::{ArchiveFolder, ROLL_CALL, random_id};
 use super::names::{SEGMENTS, SegmentName};
 
 /// How long the nodes have to answer.
@@ -31,53 +31,96 @@ pub struct RollCall {
 }
 
 impl RollCall {
-    /// Returns whether the archive has grown since it was opened, after waiting for that if necessary.
+    /// Returns whether the archive keeps growing. It must grow twice, because a member that has lost its
+    /// quorum still archives its last entries.
     pub async fn finds_writer(&self, now: UnixMillis) -> io::Result<bool> {
-        let began = Instant::now();
-        if self.expects_answer
-            && let Ok(contents) = self.put_file().await
+        let mut watch = Watch { folder: &self.folder, known: self.known_segments.clone() };
+        // The cluster may have been lost after it wrote these segments, while the restore was reading.
+        let was_active = watch.look_at_end().await;
+        let is_recent = was_active || now.0.saturating_sub(self.ended_at.0) <= LONG_SILENCE_MS;
+        let idle_deadline = Instant::now() + if is_recent { IDLE_TIME } else { Duration::ZERO };
+        let file = if self.expects_answer { self.put_file().await.ok() } else { None };
+        let watching = async {
+            let mut has_grown = false;
+            if let Some(file) = &file {
+                has_grown = watch.grows_by(Instant::now() + ANSWER_TIME).await?;
+                if !has_grown && !was_active && file.looks_new && self.has_stayed(file).await {
+                    return Ok(false);
+                }
+            }
+            has_grown = has_grown || watch.grows_by(idle_deadline).await?;
+            io::Result::Ok(has_grown && watch.grows_again().await)
+        };
+        let result = watching.await;
+        if let Some(file) = &file
+            && self.has_stayed(file).await
         {
-            let has_grown = self.grows_by(Instant::now() + ANSWER_TIME).await;
-            // Another restore may have removed the file before any node saw it.
-            let has_stayed = self.folder.read_roll_call().await.is_ok_and(|it| it == contents);
-            if has_stayed {
-                // A node answers each file once, so one that cannot be removed does no harm.
-                let _ = self.folder.remove(ROLL_CALL).await;
-            }
-            if has_stayed || !matches!(has_grown, Ok(false)) {
-                return has_grown;
-            }
+            // A node soon stops answering a file, so one that cannot be removed does no harm.
+            let _ = self.folder.remove(ROLL_CALL).await;
         }
-        let is_long_silent = now.0.saturating_sub(self.ended_at.0) > LONG_SILENCE_MS;
-        self.grows_by(if is_long_silent { began } else { began + IDLE_TIME }).await
+        result
     }
 
-    async fn put_file(&self) -> io::Result<Vec<u8>> {
-        if self.folder.read_roll_call().await.is_ok() {
+    async fn put_file(&self) -> io::Result<CallFile> {
+        let has_leftover = self.folder.read_roll_call().await.is_ok();
+        if has_leftover {
             // An interrupted restore has left it. If it stays, the store may still overwrite it.
             let _ = self.folder.remove(ROLL_CALL).await;
         }
         let contents = format!("{:016x}\n", random_id()?).into_bytes();
         self.folder.write(ROLL_CALL, contents.clone()).await?;
-        Ok(contents)
+        Ok(CallFile { contents, looks_new: !has_leftover })
     }
 
-    async fn grows_by(&self, deadline: Instant) -> io::Result<bool> {
-        let end = SegmentName::prefix(self.known_segments.last().map_or(0, |name| name.last));
+    /// Another restore may have removed the file before any node saw it.
+    async fn has_stayed(&self, file: &CallFile) -> bool {
+        self.folder.read_roll_call().await.is_ok_and(|found| found == file.contents)
+    }
+}
+
+struct CallFile {
+    contents: Vec<u8>,
+    /// A node that may not read the file cannot tell it from one that it has replaced.
+    looks_new: bool,
+}
+
+/// Notices each new segment of an archive once.
+struct Watch<'a> {
+    folder: &'a ArchiveFolder,
+    known: BTreeSet<SegmentName>,
+}
+
+impl Watch<'_> {
+    async fn grows_by(&mut self, deadline: Instant) -> io::Result<bool> {
         while Instant::now() < deadline {
-            // The last listing reports a failure that lasts.
-            let paths = self.folder.list(SEGMENTS, &end, PAGE).await;
-            if paths.is_ok_and(|paths| self.has_new_segment(&paths)) {
+            if self.look_at_end().await {
                 return Ok(true);
             }
             sleep(POLL_INTERVAL).await;
         }
         // If a clone has left a longer history in the folder, the cluster writes before that end.
-        Ok(self.has_new_segment(&self.folder.retained_paths().await?))
+        let paths = self.folder.retained_paths().await?;
+        Ok(self.note(&paths))
     }
 
-    fn has_new_segment(&self, paths: &[String]) -> bool {
-        let mut names = paths.iter().filter_map(|path| SegmentName::parse(path));
-        names.any(|name| !self.known_segments.contains(&name))
+    /// A cluster that has just written counts as running if the store fails now.
+    async fn grows_again(&mut self) -> bool {
+        // Several members may archive their last entries at nearly the same time.
+        sleep(POLL_INTERVAL).await;
+        self.look_at_end().await;
+        self.grows_by(Instant::now() + IDLE_TIME).await.unwrap_or(true)
+    }
+
+    /// Returns whether the end has new segments. [`Self::grows_by`] reports a failure that lasts.
+    async fn look_at_end(&mut self) -> bool {
+        let end = SegmentName::prefix(self.known.last().map_or(0, |name| name.last));
+        let paths = self.folder.list(SEGMENTS, &end, usize::MAX).await.unwrap_or_default();
+        self.note(&paths)
+    }
+
+    fn note(&mut self, paths: &[String]) -> bool {
+        let before = self.known.len();
+        self.known.extend(paths.iter().filter_map(|path| SegmentName::parse(path)));
+        self.known.len() > before
     }
 }

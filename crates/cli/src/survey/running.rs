@@ -29,9 +29,9 @@ pub fn prepare_roll_calls(config: &Config, inventory: &Inventory) -> Vec<RollCal
 }
 
 impl Surveyed<'_> {
-    /// Returns the timelines of the cluster of `view` that have archived since the survey began.
+    /// Returns the timelines of the cluster of `view` that keep writing to their archives.
     pub async fn running_timelines(&self, view: &View) -> BTreeSet<Incarnation> {
-        // Members that have answered are known not to serve, but may still archive their last entries.
+        // Members that have answered are known not to serve.
         let members = self.survey.nodes().filter(|(source, _)| source.kind == SourceKind::Member);
         let compared = BTreeSet::from_iter(members.map(|(source, _)| source.incarnation));
         let calls = Vec::from_iter(self.roll_calls.iter().filter(|call| {
@@ -41,7 +41,7 @@ impl Surveyed<'_> {
         if !calls.is_empty() {
             eprint_line(
                 "Checking whether the original cluster still writes to its archive. This takes \
-                 about 10 seconds, or up to 70 if the cluster cannot be asked.",
+                 about 10 seconds, or one to two minutes if the cluster cannot be asked.",
             );
         }
         // The wait is in real time, so the clock that tests can move does not apply.

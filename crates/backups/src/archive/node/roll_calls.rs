@@ -17,10 +17,13 @@ use crate::archive::settings::ArchivePlace;
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// After so many refusals in a row, the node's segments tell a restore to expect no answer.
 const LASTING_REFUSALS: u32 = 3;
+/// A restore waits for more than one answer. The limit is for a file that nobody removes.
+pub const MAX_ANSWERS: usize = 10;
 
-/// Runs for ever. The answer is a new log entry, which takes a quorum, and which the writer archives.
+/// Runs for ever. Each answer is a new log entry, which takes a quorum, and which the writer archives.
 pub async fn answer_roll_calls(node: &Node, keyring: &Keyring, place: &ArchivePlace) {
-    let mut answered = None;
+    let mut last_found: Option<Vec<u8>> = None;
+    let mut answers = 0;
     let mut refusals = 0;
     loop {
         let can_read = refusals < LASTING_REFUSALS;
@@ -30,24 +33,25 @@ pub async fn answer_roll_calls(node: &Node, keyring: &Keyring, place: &ArchivePl
         let id = ArchiveId::of(&node.view());
         let Some(id) = id.filter(|_| is_archiving && node.fork().is_none()) else { continue };
         let archiver = Archiver::new(node, keyring, place, place.folder(id));
-        let found = match archiver.folder.read_roll_call().await.map_err(|it| ErrorKind::of(&it)) {
+        let read = archiver.folder.read_roll_call().await.map_err(|error| ErrorKind::of(&error));
+        let is_refused = read == Err(Some(ErrorKind::Refused));
+        let found = match read {
             Ok(contents) => Some(contents),
-            // The restore may run as another user.
-            Err(Some(ErrorKind::Unreadable)) => Some(Vec::new()),
+            // The restore may run as another user, or with the credentials of another account.
+            Err(Some(ErrorKind::Unreadable | ErrorKind::Refused)) => Some(Vec::new()),
             Err(Some(ErrorKind::Missing)) => None,
-            Err(kind) => {
-                refusals += u32::from(kind == Some(ErrorKind::Refused));
-                continue;
-            }
+            Err(_) => continue,
         };
-        refusals = 0;
-        if found.is_some() && found != answered {
-            if !archiver.propose(Operation::Tick(Tick {})).await {
-                continue;
-            }
+        refusals = if is_refused { refusals + 1 } else { 0 };
+        if found != last_found {
+            last_found = found;
+            answers = 0;
+        }
+        let is_asked = last_found.is_some() && answers < MAX_ANSWERS;
+        if is_asked && archiver.propose(Operation::Tick(Tick {})).await {
+            answers += 1;
             let index = node.view().applied_index();
             place.lock().roll_call_answer = Some((index, Instant::now()));
         }
-        answered = found;
     }
 }

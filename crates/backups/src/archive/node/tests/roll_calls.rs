@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::site::{DAILY, Site, files, wait};
 use crate::archive::names::SegmentName;
-use crate::archive::node::roll_calls::answer_roll_calls;
+use crate::archive::node::roll_calls::{MAX_ANSWERS, answer_roll_calls};
 use crate::archive::{ArchiveFolder, ArchiveReader, RollCall};
 
 /// Without this, a site behaves like one of 0.5.0.
@@ -57,16 +57,16 @@ async fn leftover_files_do_not_hide_a_running_cluster() {
     let _answering = answer(&site).await;
     let before = files(&store, ".segment").len();
     store.put(&format!("{}/roll-call", site.id()), "interrupted");
-    wait(30).await;
-    assert_eq!(files(&store, ".segment").len(), before + 1);
+    wait(50).await;
+    assert_eq!(files(&store, ".segment").len(), before + MAX_ANSWERS);
 
     let far_ahead = SegmentName { last: 900_000, count: 1, id: 1 };
-    store.put(&format!("{}/{far_ahead}", site.id()), Vec::new());
+    store.put(&format!("{}/{far_ahead}", site.id()), "");
     assert!(open(&store, &site).await.finds_writer(UnixMillis(0)).await.unwrap());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_cannot_be_asked_is_found_by_its_idle_segment() {
+async fn a_cluster_that_cannot_be_asked_is_found_by_its_idle_segments() {
     for operation in [None, Some(Read), Some(Write)] {
         let store = MemoryStore::new(1);
         let site = Site::new(&store, DAILY).await;
@@ -80,6 +80,40 @@ async fn a_cluster_that_cannot_be_asked_is_found_by_its_idle_segment() {
         site.propose(Operation::Tick(Tick {})).await;
         let now = site.server.view().clock();
         assert!(!call.finds_writer(now.plus(UnixMillis::DAY_MS)).await.unwrap());
-        assert!(call.finds_writer(now).await.unwrap(), "{operation:?}");
+        let next_idle_tick = async {
+            wait(65).await;
+            site.propose(Operation::Tick(Tick {})).await;
+        };
+        let (found, ()) = tokio::join!(call.finds_writer(now), next_idle_tick);
+        assert!(found.unwrap(), "{operation:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_segments_of_a_lost_cluster_are_no_answer() {
+    let store = MemoryStore::new(1);
+    let site = Site::new(&store, DAILY).await;
+    let answering = answer(&site).await;
+    let call = open(&store, &site).await;
+    answering.abort();
+    site.change(2).await;
+    let last_segment = async {
+        wait(3).await;
+        site.change(1).await;
+    };
+    let (found, ()) = tokio::join!(call.finds_writer(UnixMillis(0)), last_segment);
+    assert!(!found.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_answers_a_file_that_it_may_not_read() {
+    let store = MemoryStore::new(1);
+    let site = Site::new(&store, DAILY).await;
+    let _answering = answer(&site).await;
+    let before = files(&store, ".segment").len();
+    let prefix = format!("{}/roll-call", site.id());
+    let refusal = Refusal { operation: Some(Read), prefix, kind: ErrorKind::Refused };
+    store.change_faults(|faults| faults.refusals.push(refusal));
+    wait(20).await;
+    assert!(files(&store, ".segment").len() >= before + 2);
 }
