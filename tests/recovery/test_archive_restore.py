@@ -154,6 +154,7 @@ def test_a_renamed_archive_is_not_overlooked_and_a_link_is_followed(cluster, kms
 def test_a_broken_link_stops_a_restore_only_if_it_could_hide_an_archive(cluster, kms, key):
     [node], [archive], blob = cluster.nodes, cluster.place.glob("archive-*"), encrypt(kms, key)
     await_archived(node)
+    eventually(lambda: list(cluster.place.glob("*.backup")), PATIENCE_SECONDS, node.last_words)
     lose_site(cluster)
     for link, source in [
         (archive / "segments/0000000000000001", cluster.place),
@@ -164,8 +165,14 @@ def test_a_broken_link_stops_a_restore_only_if_it_could_hide_an_archive(cluster,
         assert "broken symbolic link" in refusal(node, source, "--drill")
         link.unlink()
 
+    backups = cluster.place.with_name("backups-alone")
+    shutil.copytree(cluster.place, backups, ignore=shutil.ignore_patterns("archive-*"))
+    (backups / "log").symlink_to("unmounted/disk")
+    assert "broken symbolic link" in refusal(node, backups, "--drill")
+    shutil.rmtree(backups)
+
     for folder in cluster.place, archive, archive / "bases":
-        (folder / "latest").symlink_to("removed")
+        (folder / "latest").symlink_to("elsewhere/removed")
     (cluster.place.parent / "latest").symlink_to("place/removed.backup")
     for source in cluster.place.parent, cluster.place, archive:
         node.done("backup", "verify", source)

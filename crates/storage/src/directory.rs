@@ -163,7 +163,7 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
         match type_of(&entry).map_err(unknown)? {
             Some(kind) if kind.is_dir() => paths.push(format!("{folder}{name}/")),
             Some(kind) if kind.is_file() => paths.push(format!("{folder}{name}")),
-            Some(kind) if kind.is_symlink() && leads_to_backup(&entry) => {
+            Some(kind) if kind.is_symlink() && hides_no_folder(&root.join(folder), &name) => {
                 paths.push(format!("{folder}{name}"));
             }
             // Another broken link may stand for either. It fails only the callers that need its contents.
@@ -177,19 +177,27 @@ fn paths_in(root: &Path, folder: &str) -> io::Result<Vec<String>> {
     Ok(paths)
 }
 
-fn leads_to_backup(link: &DirEntry) -> bool {
-    let target = fs::read_link(link.path()).unwrap_or_default();
-    [link.path(), target].iter().any(|path| path.extension().is_some_and(|it| it == "backup"))
+/// Whether a broken link stands for a backup, or for something that was removed from the same folder.
+fn hides_no_folder(folder: &Path, name: &str) -> bool {
+    let is_backup =
+        |path: &Path| path.extension().is_some_and(|it| it == "backup" || it == "keystead");
+    let link = folder.join(name);
+    let Ok(target) = fs::read_link(&link) else { return false };
+    let is_removed = is_backup(&target) || folder.join(&target).parent() == Some(folder);
+    is_backup(&link) || (is_removed && !may_be_part_of_archive(name))
+}
+
+fn may_be_part_of_archive(name: &str) -> bool {
+    matches!(name, "bases" | "segments")
+        || name.starts_with("archive-")
+        || name.starts_with(|first: char| first.is_ascii_digit())
 }
 
 /// Whether this is a broken link, such as `latest`, under a name that no part of an archive has.
 fn is_stray_link(root: &Path, path: &str) -> bool {
     let path = path.trim_end_matches('/');
     let name = path.rsplit('/').next().unwrap_or_default();
-    let may_be_ours = matches!(name, "bases" | "segments")
-        || name.starts_with("archive-")
-        || name.starts_with(|first: char| first.is_ascii_digit());
-    !may_be_ours && root.join(path).is_symlink() && !root.join(path).exists()
+    !may_be_part_of_archive(name) && root.join(path).is_symlink() && !root.join(path).exists()
 }
 
 /// Fails if the path of a folder leads through a broken link, as to a disk that is not mounted.

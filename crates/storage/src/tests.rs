@@ -247,10 +247,10 @@ async fn a_broken_link_fails_only_the_listings_that_lead_through_it() {
     let dir = TempDir::new().unwrap();
     let storage = Storage::open(&Location::Directory(dir.path().into()));
     storage.write("copy", vec![1]).await.unwrap();
-    std::os::unix::fs::symlink("removed", dir.path().join("link")).unwrap();
+    std::os::unix::fs::symlink("unmounted/disk", dir.path().join("link")).unwrap();
     assert_eq!(storage.files("").await.unwrap(), ["copy", "link"]);
     assert_eq!(storage.folders("").await.unwrap(), ["link"]);
-    std::os::unix::fs::symlink("removed.backup", dir.path().join("latest")).unwrap();
+    std::os::unix::fs::symlink("removed", dir.path().join("latest")).unwrap();
     assert_eq!(storage.broken_links("").await.unwrap(), ["link"]);
     assert_eq!(storage.list("", "", usize::MAX).await.unwrap(), ["copy"]);
     for folder in ["link/", "link/segments/"] {

@@ -15,7 +15,8 @@ use crate::backup_name::parse_name;
 /// Returns the broken links in `place` that a search may pass over, because they hide no archive.
 ///
 /// A link may hide one if it has an archive's name, or if it may be the directory of a node. The latter
-/// is ruled out if the place has the cluster's files itself, and no directory in it has an archive.
+/// is ruled out if the place has an archive itself, and no directory in it has one. Beside backups alone,
+/// any link but `latest` may lead to the disk of the archive.
 pub async fn stray_links(place: &Storage, region: &Region) -> io::Result<Vec<String>> {
     let is_archive = |name: &String| ArchiveId::parse(name).is_some();
     let mut links = place.broken_links("").await?;
@@ -33,11 +34,13 @@ pub async fn stray_links(place: &Storage, region: &Region) -> io::Result<Vec<Str
             return Ok(Vec::new());
         }
     }
-    let (own_name, files) = (place.last_name().await?, place.files("").await?);
-    let has_own_files = is_archive(&own_name)
-        || folders.iter().any(is_archive)
-        || files.iter().any(|name| parse_name(region, name).is_some());
-    Ok(if has_own_files { links } else { Vec::new() })
+    let own_name = place.last_name().await?;
+    if !is_archive(&own_name) && !folders.iter().any(is_archive) {
+        let files = place.files("").await?;
+        let has_backups = files.iter().any(|name| parse_name(region, name).is_some());
+        links.retain(|name| has_backups && name == "latest");
+    }
+    Ok(links)
 }
 
 /// Returns the archive that `place` names, or those of the Region in it. With `looks_below`, it
