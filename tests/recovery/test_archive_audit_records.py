@@ -36,7 +36,7 @@ def test_the_last_records_before_a_recovery(tmp_path):
         waiting = "keystead_audit_waiting_changes"
         eventually(lambda: node.metric(waiting) == 0, PATIENCE_SECONDS, node.last_words)
         node.kill()
-        node.done("cluster", "recover", "--yes")
+        node.done("cluster", "recover", "--yes", "--replace-original")
         node.start()
         assert_record_is_restored(cluster, cluster.place, "CreateKey")
         assert "after a crash or a restore" in node.run("audit", "verify").stdout

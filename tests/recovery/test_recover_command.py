@@ -113,7 +113,7 @@ def test_one_disk_is_lost_and_then_the_site(tmp_path):
         # A supervisor has started the empty node already.
         lose_site(cluster).launch()
         eventually(lambda: first.get("healthz") == 200, PATIENCE_SECONDS, first.last_words)
-        said = recover(first)
+        said = recover(first, "--replace-original")
         assert f"{second.peers} does not answer" in said
         changes.check(*cluster.nodes)
         assert len(first.members()) == 3
@@ -236,7 +236,7 @@ def test_no_older_command_drops_the_archive(single, tmp_path):
     node.done("cluster", "init", "--account", ACCOUNT, "--ignore-earlier-cluster")
 
     # Even that mistake is mended.
-    recover(node, "--choose", history_of(plan(node), "Archive"))
+    recover(node, "--choose", history_of(plan(node), "Archive"), "--replace-original")
     changes.check(node)
 
 

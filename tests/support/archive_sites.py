@@ -4,7 +4,7 @@ import contextlib
 import json
 import shutil
 
-from support.cluster import running
+from support.cluster import Member, running
 from support.node import eventually
 from support.sealing import away
 
@@ -97,16 +97,20 @@ def history_of_timeline(found, timeline):
     return max(histories, key=lambda one: one["Index"])["Name"]
 
 
+def without_waiting(node: Member, options: tuple[object, ...]) -> tuple[object, ...]:
+    """Saves the ten seconds in which a command waits for an original that the test has stopped."""
+    if node.program or node.cluster.running or "--drill" in options:
+        return options
+    return (*options, "--replace-original")
+
+
 def restore(node, source, *how):
     """Returns a client of the restored node."""
-    if node.program is None and not node.cluster.running and "--drill" not in how:
-        # This saves the ten seconds in which the command waits for the original.
-        how += ("--replace-original",)
-    node.done("backup", "restore", source, "--yes", *how)
+    node.done("backup", "restore", source, "--yes", *without_waiting(node, how))
     return node.start().client()
 
 
 def refusal(node, source, *how):
-    done = node.run("backup", "restore", source, "--yes", *how)
+    done = node.run("backup", "restore", source, "--yes", *without_waiting(node, how))
     assert done.returncode == 1 and not (node.data / "db").exists(), done.stdout
     return done.stderr
