@@ -516,6 +516,7 @@ class TestChaining:
         chained = node.client("sts", credentials=keys_of(reply))
         kms = node.client(credentials=keys_of(assume(chained, second)))
         assert kms.list_keys()
+        assert assume(chained, second, DurationSeconds=3600)["Credentials"]
         with refused("ValidationError"):
             assume(chained, second, DurationSeconds=3601)
         with refused("ValidationError"):
