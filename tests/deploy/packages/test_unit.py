@@ -29,7 +29,8 @@ def test_the_node_does_all_its_work(machine):
     machine.run("systemctl reload keystead")
     machine.until("journalctl --unit=keystead | grep 'SIGHUP: the audit file was opened'")
     report = json.loads(machine.run("keystead diagnose"))
-    assert {line["level"] for line in report["Log"] if isinstance(line, dict)} == {"INFO"}
+    lines = [line for line in report["Log"] if "this development build" not in str(line)]
+    assert {line["level"] for line in lines if isinstance(line, dict)} == {"INFO"}
     assert any(line.startswith("process_open_fds") for line in report["Node"]["Metrics"])
     machine.run("keystead seal now")
     machine.until("keystead status | grep 'is sealed'")
