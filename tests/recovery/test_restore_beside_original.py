@@ -43,7 +43,7 @@ def test_a_copy_takes_over_only_by_a_choice(cluster):
 
     plan = survey(empty)["Plan"]
     assert plan["History"] is None and len(plan["Candidates"]) == 2
-    asked = empty.run("recover", "--yes")
+    asked = empty.run("recover", "--yes", "--replace-original")
     assert asked.returncode == 1
     assert all(f"key {key}: disabled there" in asked.stdout for key in keys), asked.stdout
     verified = empty.run("backup", "verify", cluster.place)
@@ -56,6 +56,24 @@ def test_a_copy_takes_over_only_by_a_choice(cluster):
     copy.done("recover", "--yes", "--choose", chosen)
     await_archived(copy)
     assert_replaced(original)
+
+
+def test_an_earlier_copy_stops_only_a_real_recovery(cluster):
+    original, first, second = cluster.nodes[0], spare_machine(cluster), spare_machine(cluster)
+    new_key(restore(first, cluster.place))
+    await_archived(first)
+    first.stop()
+    key = new_key(original.client())
+    await_archived(original)
+
+    spare_machine(cluster).done("recover", "--yes", "--drill")
+    second.done("recover", "--yes")
+    assert [one["KeyId"] for one in second.start().client().list_keys()["Keys"]] == [key]
+    await_archived(second)
+    second.stop()
+    original.restart().stop()
+    asked = spare_machine(cluster).run("recover", "--yes")
+    assert asked.returncode == 1 and "needs your choice" in asked.stderr
 
 
 def test_a_flag_replaces_an_original_that_runs(cluster):

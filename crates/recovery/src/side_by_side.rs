@@ -6,6 +6,7 @@ use keystead_state::View;
 use keystead_state::proto::ChooseHistory;
 use keystead_types::Incarnation;
 
+use crate::caution::Caution;
 use crate::descent::{changed_beside, identifying_tenure};
 use crate::history::History;
 use crate::plan::Plan;
@@ -39,6 +40,15 @@ impl Survey {
             }
         }
         choice
+    }
+
+    /// Whether the plan needs a choice only because undecided copies of its history exist.
+    pub fn is_contested_only_by_copies(&self, plan: &Plan) -> bool {
+        let history = &self.histories[plan.history];
+        let is_copy = |other: usize| self.histories[other].is_undecided_copy_beside(history);
+        plan.needs_choice()
+            && plan.shortfalls.iter().all(|shortfall| is_copy(shortfall.other))
+            && plan.cautions.iter().all(|caution| matches!(caution, Caution::HasCopy(_)))
     }
 
     /// Returns the positions of the best plan's history and of those that ran at the same time, in the

@@ -22,6 +22,7 @@ use keystead_recovery::{Action, Plan, SourceKind, Survey};
 use keystead_server::admin::{AdminSocket, DataDirectoryLock};
 use keystead_state::LINEAGE_VERSION;
 use keystead_state::proto::IncarnationCause;
+use keystead_types::Incarnation;
 use prost::Message;
 
 use crate::new_incarnation::{self, NewIncarnation, RootKeyArguments};
@@ -105,7 +106,9 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         print_lines(&how_to_search(&config))?;
     }
     let mut plan = survey.plan(select(survey, arguments.choose.as_deref())?);
-    let contenders = contenders_of(&plan);
+    let spared = Box::pin(spared_by_repeated_test(&arguments, &surveyed, &plan)).await;
+    let is_repeated_test = spared.is_some();
+    let contenders = if is_repeated_test { Vec::new() } else { contenders_of(&plan) };
     if !contenders.is_empty() {
         print_lines(&report::contenders(survey, &contenders))?;
         if arguments.plan {
@@ -117,8 +120,8 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         config: &config,
         is_running,
         is_drill: arguments.drill,
-        salvages: !arguments.no_salvage,
-        is_chosen: arguments.choose.is_some() || !contenders.is_empty(),
+        salvages: !arguments.no_salvage && !is_repeated_test,
+        is_chosen: arguments.choose.is_some() || is_repeated_test || !contenders.is_empty(),
         sources: &arguments.from,
     };
     print_lines(&advice.describe_plan(survey, &plan))?;
@@ -142,7 +145,29 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
             }
         }
     }
-    Box::pin(carry_out(&arguments, &advice, surveyed, &plan)).await
+    Box::pin(carry_out(&arguments, &advice, surveyed, &plan, spared)).await
+}
+
+/// An unattended test restore replaces nothing, so the copies of earlier tests demand no choice.
+/// If this run is such a test, returns the timelines that were found running.
+async fn spared_by_repeated_test(
+    arguments: &RecoverArguments,
+    surveyed: &Surveyed<'_>,
+    plan: &Plan,
+) -> Option<BTreeSet<Incarnation>> {
+    let survey = &surveyed.survey;
+    let is_unattended = arguments.yes && !arguments.plan && arguments.choose.is_none();
+    let is_restore = plan.action == Action::Begin && survey.local_history().is_none();
+    let may_be_test = is_unattended && is_restore && !arguments.replace_original;
+    if !may_be_test || !survey.is_contested_only_by_copies(plan) {
+        return None;
+    }
+    if arguments.drill {
+        return Some(BTreeSet::new());
+    }
+    let view = survey.histories[plan.history].view();
+    let running = surveyed.running_timelines(view).await;
+    survey.has_running_original(view, &running).then_some(running)
 }
 
 fn select(survey: &Survey, chosen: Option<&str>) -> Result<usize> {
@@ -188,6 +213,7 @@ async fn carry_out(
     advice: &steps::Advice<'_>,
     surveyed: Surveyed<'_>,
     plan: &Plan,
+    spared: Option<BTreeSet<Incarnation>>,
 ) -> Result<()> {
     let config = advice.config;
     let survey = &surveyed.survey;
@@ -224,9 +250,10 @@ async fn carry_out(
                 cause,
                 salvage_from: others.map(|one| survey.histories[one.other].state.clone()).collect(),
                 may_lack_records: arguments.choose.is_some(),
-                running: match arguments.drill || arguments.replace_original {
-                    true => BTreeSet::new(),
-                    false => surveyed.running_timelines(history.view()).await,
+                running: match spared {
+                    Some(running) => running,
+                    None if arguments.drill || arguments.replace_original => BTreeSet::new(),
+                    None => surveyed.running_timelines(history.view()).await,
                 },
             };
             let prepared = new.prepare(config, surveyed)?;

@@ -54,6 +54,22 @@ fn a_successor_is_not_proposed_if_the_original_made_changes_beside_it() {
 }
 
 #[test]
+fn only_an_original_is_contested_only_by_copies() {
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]).revoke(2);
+    let survey = survey_of_archives(&[&original, &copy]);
+    assert!(survey.is_contested_only_by_copies(&plan_for(&survey, &original)));
+    assert!(!survey.is_contested_only_by_copies(&plan_for(&survey, &copy)));
+
+    let successor = restore(10, &[&original], &[]).revoke(2);
+    let original = original.add_account(3).revoke(1);
+    let survey = survey_of_archives(&[&original, &successor]);
+    for cluster in [&original, &successor] {
+        assert!(!survey.is_contested_only_by_copies(&plan_for(&survey, cluster)));
+    }
+}
+
+#[test]
 fn a_choice_on_either_cluster_ends_the_question() {
     let original = Cluster::new();
     let copy = restore(9, &[&original], &[&original]);
