@@ -140,7 +140,10 @@ fn relation(survey: &Survey, position: usize) -> Option<String> {
     let history = &survey.histories[position];
     let others = || survey.histories.iter().enumerate().filter(|(at, _)| *at != position);
     let is_relative = |other: &History| other.view().cluster_id() == history.view().cluster_id();
-    if others().any(|(_, other)| is_relative(other) && history.is_undecided_copy_beside(other)) {
+    let is_replaced = others().any(|(_, other)| other.succeeds(history));
+    if !is_replaced
+        && others().any(|(_, other)| is_relative(other) && history.is_undecided_copy_beside(other))
+    {
         return Some("It is an undecided copy, restored while its original ran.".to_owned());
     }
     if let Some((at, _)) = others().find(|(_, other)| other.is_exact && other.continues(history)) {
