@@ -8,7 +8,6 @@ import grpc
 import grpc_tools
 from google.protobuf import descriptor_pb2, message_factory
 from grpc_tools import protoc
-
 from support.node import ROOT, START_SECONDS
 
 PACKAGE = "keystead.admin.v1"
