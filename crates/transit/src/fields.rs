@@ -75,12 +75,12 @@ impl Fields {
         Ok(Self { values, ..Self::default() })
     }
 
-    pub fn of_body(body: &[u8], query: Self) -> Result<Self, Fault> {
+    pub fn of_body(body: &[u8], query: Self, is_known: json::IsKnown) -> Result<Self, Fault> {
         if body.trim_ascii().is_empty() {
             return Ok(Self { misplaced: query.values, ..Self::default() });
         }
         let failed = |error| Fault::invalid(format!("failed to parse JSON input: {error}"));
-        let parsed = json::parse_body(body).map_err(failed)?;
+        let parsed = json::parse_body(body, is_known).map_err(failed)?;
         if let Some(name) = parsed.repeated_name {
             return Err(repeated(&name));
         }
@@ -297,7 +297,7 @@ mod tests {
     use super::*;
 
     fn post(query: &str, body: &str) -> Fields {
-        Fields::of_body(body.as_bytes(), Fields::of_query(query).unwrap()).unwrap()
+        Fields::of_body(body.as_bytes(), Fields::of_query(query).unwrap(), |_| true).unwrap()
     }
 
     #[test]

@@ -7,7 +7,8 @@ use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::map::Entry;
 use serde_json::{Map, Value};
 
-use crate::parameters;
+/// Tells whether any route has a parameter of this name.
+pub(crate) type IsKnown = fn(&str) -> bool;
 
 pub(crate) struct Parsed {
     /// A repeated name has its last value here.
@@ -22,8 +23,12 @@ pub(crate) fn parse(text: &[u8]) -> serde_json::Result<Parsed> {
 }
 
 /// Like [`parse`], but a parameter that no route knows may have several values.
-pub(crate) fn parse_body(text: &[u8]) -> serde_json::Result<Parsed> {
-    parse_as(Content::Parameters, text)
+pub(crate) fn parse_body(text: &[u8], is_known: IsKnown) -> serde_json::Result<Parsed> {
+    // Hardly any body repeats a name, so the first pass looks up none.
+    if let parsed @ Parsed { repeated_name: None, .. } = parse(text)? {
+        return Ok(parsed);
+    }
+    parse_as(Content::Parameters(is_known), text)
 }
 
 fn parse_as(content: Content, text: &[u8]) -> serde_json::Result<Parsed> {
@@ -35,10 +40,10 @@ fn parse_as(content: Content, text: &[u8]) -> serde_json::Result<Parsed> {
     Ok(Parsed { value, repeated_name: repeated_name.take() })
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Content {
     /// A body, or the items of its batch.
-    Parameters,
+    Parameters(IsKnown),
     /// A value in which every name counts.
     Data,
     /// The value of an unknown parameter.
@@ -48,9 +53,9 @@ enum Content {
 impl Content {
     fn of_member(self, name: &str) -> Self {
         match self {
-            Self::Parameters if name == "batch_input" => Self::Parameters,
-            Self::Parameters if parameters::is_known(name) => Self::Data,
-            Self::Parameters | Self::Ignored => Self::Ignored,
+            Self::Parameters(_) if name == "batch_input" => self,
+            Self::Parameters(is_known) if is_known(name) => Self::Data,
+            Self::Parameters(_) | Self::Ignored => Self::Ignored,
             Self::Data => Self::Data,
         }
     }
@@ -119,7 +124,7 @@ impl<'de> Visitor<'de> for ValueReader<'_> {
                     entry.insert(value);
                 }
                 Entry::Occupied(mut entry) => {
-                    if content != Content::Ignored && *entry.get() != value {
+                    if !matches!(content, Content::Ignored) && *entry.get() != value {
                         self.repeated_name.set(Some(entry.key().clone()));
                     }
                     entry.insert(value);
@@ -158,7 +163,7 @@ mod tests {
             (r#"{"batch_input":[],"batch_input":[{}]}"#, Some("batch_input")),
             (r#"{"data":{"via":1,"via":2}}"#, Some("via")),
         ] {
-            let parsed = parse_body(text.as_bytes()).unwrap();
+            let parsed = parse_body(text.as_bytes(), |name| name != "via").unwrap();
             assert_eq!(parsed.repeated_name.as_deref(), expected, "{text}");
         }
     }

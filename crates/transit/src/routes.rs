@@ -138,7 +138,7 @@ fn read(services: Services<'_>, head: &Parts, body: &[u8]) -> Result<(Verb, Fiel
     (services.reserve)(Fields::memory_for(body, query)?)?;
     let mut query = Fields::of_query(query)?;
     match head.method.as_str() {
-        "POST" | "PUT" => Ok((Verb::Write, Fields::of_body(body, query)?)),
+        "POST" | "PUT" => Ok((Verb::Write, Fields::of_body(body, query, parameters::is_known)?)),
         "DELETE" => Ok((Verb::Delete, query)),
         method @ ("GET" | "LIST") => {
             let given: parameters::Read = query.take();
