@@ -146,16 +146,22 @@ fn a_plain_copy_does_not_vouch_for_an_altered_packed_file() {
 }
 
 #[test]
-fn an_emptied_file_is_a_gap_at_every_time() {
+fn an_emptied_file_is_a_gap_at_its_signed_times_or_else_at_every_time() {
     let mut trail = Trail::new();
     let store = trail.open();
     append(&store, LogName::Requests, 0..200);
     trail.anchor(&store, true);
     drop(store);
     fs::write(&trail.files(".jsonl")[0], "").unwrap();
+    let first_gap = |trail: &Trail| {
+        let store = trail.open();
+        maintain(&store, START);
+        store.holdings().gaps.first().map(|gap| (gap.since, gap.until))
+    };
+    assert_eq!(first_gap(&trail), Some((START, START + 7)));
 
-    let store = trail.open();
-    maintain(&store, START);
-    let times = Vec::from_iter(store.holdings().gaps.iter().map(|gap| (gap.since, gap.until)));
-    assert_eq!(times, [(0, u64::MAX)]);
+    // No known key has signed the times now.
+    trail.keys.clear();
+    trail.add_key();
+    assert_eq!(first_gap(&trail), Some((0, u64::MAX)));
 }
