@@ -17,7 +17,8 @@ use super::names::{SEGMENTS, SegmentName};
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 /// An idle cluster of any release writes a segment within this time, without being asked.
 const IDLE_TIME: Duration = Duration::from_secs(70);
-/// Nobody waits for an idle cluster whose archive has ended so long ago. This allows for wrong clocks.
+/// A restore does not wait for an idle cluster if its last segment is older than this. The margin
+/// allows for clock skew.
 const LONG_SILENCE_MS: u64 = 15 * 60_000;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -17,7 +17,7 @@ use crate::archive::settings::ArchivePlace;
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// After so many refusals in a row, the node's segments tell a restore to expect no answer.
 const LASTING_REFUSALS: u32 = 3;
-/// A restore waits for more than one answer. The limit is for a file that nobody removes.
+/// A restore needs several answers. A node stops after this many, in case the file stays behind.
 pub const MAX_ANSWERS: usize = 10;
 
 /// Runs for ever. Each answer is a new log entry, which takes a quorum, and which the writer archives.
