@@ -115,6 +115,8 @@ recovery:
   noSalvage: false
   # Restore into a release of its own, which then writes to none of the original's storage locations. Also for fromBackup.
   drill: false
+  # Replace the original cluster even if it still writes to its archive. Also for fromBackup and fromPod. It needs an image later than 0.5.0.
+  replaceOriginal: false
 
   # Without a step, fromBackup or fromPod stops all pods, and a Job recovers the cluster from that source.
   # A backup, or a storage location with the archive or scheduled backups: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.

@@ -87,7 +87,8 @@ def test_a_kit_that_does_not_fit_its_cluster_does_no_harm():
         machine.run("keystead backup create /tmp/backup && chmod 644 /tmp/backup")
         restore = "--restore --from /tmp/backup --yes"
         machine.run("systemctl stop keystead && rm -rf /var/{lib,log,backups}/keystead/*")
-        assert "--replace seal-file" in refusal(install("next", restore))
+        said = refusal(install("next", f"{restore} --replace-original"))
+        assert "--replace seal-file" in said and "keystead recover --replace-original" in said
         machine.run(f"{again} fresh --replace seal-file {TYPED}")
         machine.run("rm /etc/keystead/seal.key /etc/keystead/join.secret")
         assert "The cluster serves" in machine.run(install("fresh", restore))

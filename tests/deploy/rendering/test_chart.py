@@ -225,6 +225,18 @@ def test_no_manifest_can_replace_a_secret():
         ({"step": "join", "fromPod": "keystead-1"}, [1], [0, 2, 3, 4], "recover --yes"),
         ({"fromPod": "keystead-1"}, [], [1], "cluster recover --yes"),
         (
+            {"step": "recover", "replaceOriginal": True},
+            [1, 2, 3, 4],
+            [0],
+            "recover --yes --replace-original",
+        ),
+        (
+            {"fromBackup": "/b", "replaceOriginal": True},
+            [],
+            [0],
+            "backup restore /b --yes --replace-original",
+        ),
+        (
             {"fromBackup": "/b", "until": "T", "chooseThisState": True, "skipDamaged": True},
             [],
             [0],
@@ -350,6 +362,8 @@ def test_it_has_the_tested_alerts_and_dashboard(everything):
         ({"recovery": {"fromPod": "a", "fromBackup": "s3://b"}}, "not both"),
         ({"recovery": {"fromPod": "keystead-0", "drill": True}}, "drill is not for"),
         ({"recovery": {"step": "recover", "until": "2026"}}, "until is not for"),
+        ({"recovery": {"step": "recover", "drill": True, "replaceOriginal": True}}, "not both"),
+        ({"recovery": {"replaceOriginal": True}}, "replaceOriginal is not for"),
         ({"recovery": {"choose": "h1"}}, "without recovery.step"),
         ({"recovery": {"step": "plan", "sources": ["upload", "upload"]}}, "one upload"),
         ({"podLabels": {"app.kubernetes.io/name": "a"}}, "podLabels"),

@@ -54,6 +54,9 @@ pub struct InstallArguments {
     /// With --restore: a further source, such as a backup that the user keystead can read.
     #[arg(long, value_name = "SOURCE", requires = "restore")]
     from: Option<PathBuf>,
+    /// With --restore: replace the original cluster even if it still writes to its archive.
+    #[arg(long, requires = "restore", conflicts_with_all = ["create", "skip_seal_check"])]
+    replace_original: bool,
     /// With --create or --restore: do not ask for confirmation.
     #[arg(long, requires = "beginning")]
     yes: bool,
@@ -158,6 +161,10 @@ impl Installation {
         match &folder.secrets.role {
             Role::Drill { .. } => {
                 ensure!(arguments.restore, "this folder is for a drill, and needs --restore");
+                ensure!(
+                    !arguments.replace_original,
+                    "this folder is for a drill, which replaces nothing; omit --replace-original"
+                );
             }
             Role::Member(_) if has_data => {}
             Role::Member(member) => {
@@ -224,6 +231,10 @@ impl Installation {
             command.args(["--drill", "--from", backups]);
             by_hand.push_str(&format!(" --drill --from {}", shlex::try_quote(backups)?));
             asks = false;
+        }
+        if self.arguments.replace_original {
+            command.arg("--replace-original");
+            by_hand.push_str(" --replace-original");
         }
         if let Some(source) = &self.arguments.from {
             // The child has another working directory.

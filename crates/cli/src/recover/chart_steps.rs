@@ -15,6 +15,7 @@ pub struct ChartAdvice<'a> {
     pub is_chosen: bool,
     pub is_drill: bool,
     pub salvages: bool,
+    pub replaces_original: bool,
 }
 
 impl ChartAdvice<'_> {
@@ -172,6 +173,9 @@ impl ChartAdvice<'_> {
         }
         if !self.salvages {
             values.push("noSalvage=true".to_owned());
+        }
+        if self.replaces_original {
+            values.push("replaceOriginal=true".to_owned());
         }
         values
     }

@@ -121,6 +121,7 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         is_running,
         is_drill: arguments.drill,
         salvages: !arguments.no_salvage && !is_repeated_test,
+        replaces_original: arguments.replace_original,
         is_chosen: arguments.choose.is_some() || is_repeated_test || !contenders.is_empty(),
         sources: &arguments.from,
     };

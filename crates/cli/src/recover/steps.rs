@@ -20,6 +20,7 @@ pub struct Advice<'a> {
     pub is_running: bool,
     pub is_drill: bool,
     pub salvages: bool,
+    pub replaces_original: bool,
     pub is_chosen: bool,
     pub sources: &'a [PathBuf],
 }
@@ -92,9 +93,18 @@ impl Advice<'_> {
     }
 
     fn for_chart<'a>(&'a self, survey: &'a Survey, plan: &'a Plan) -> Option<ChartAdvice<'a>> {
-        let Self { sources, is_chosen, is_drill, salvages, .. } = *self;
+        let Self { sources, is_chosen, is_drill, salvages, replaces_original, .. } = *self;
         let chart = Chart::detect(self.config)?;
-        Some(ChartAdvice { chart, survey, plan, sources, is_chosen, is_drill, salvages })
+        Some(ChartAdvice {
+            chart,
+            survey,
+            plan,
+            sources,
+            is_chosen,
+            is_drill,
+            salvages,
+            replaces_original,
+        })
     }
 
     /// Returns what the operator must do before the plan can be carried out.

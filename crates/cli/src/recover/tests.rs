@@ -131,6 +131,7 @@ impl Recovery {
             is_running: false,
             is_drill: false,
             salvages: true,
+            replaces_original: false,
             is_chosen: false,
             sources: &[],
         }
@@ -145,6 +146,7 @@ impl Recovery {
             is_chosen: false,
             is_drill: false,
             salvages: true,
+            replaces_original: false,
         }
     }
 
@@ -291,4 +293,8 @@ fn the_upgrade_for_helm_repeats_the_arguments_of_the_command() {
     ];
     let lines = Step::list(&advice.detour().unwrap());
     assert_eq!(items(&lines, "Let a Job recover"), [command.join(" ")]);
+
+    let advice = ChartAdvice { replaces_original: true, ..recovery.advice_in(Container::Node) };
+    let lines = Step::list(&advice.detour().unwrap());
+    assert!(items(&lines, "Let a Job recover")[0].ends_with("--set recovery.replaceOriginal=true"));
 }

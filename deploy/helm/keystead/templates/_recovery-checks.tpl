@@ -3,17 +3,18 @@
 {{- $recovery := .Values.recovery | default dict -}}
 {{- $step := include "keystead.recoveryStep" . -}}
 {{- if and $recovery.fromBackup $recovery.fromPod }}{{ fail "set recovery.fromBackup or recovery.fromPod, not both" }}{{ end -}}
+{{- if and $recovery.drill $recovery.replaceOriginal }}{{ fail "set recovery.drill or recovery.replaceOriginal, not both" }}{{ end -}}
 {{- $case := "an upgrade without recovery.step" -}}
 {{- /* Released charts let these stay in the values between recoveries. */ -}}
 {{- $used := list "until" "skipDamaged" "chooseThisState" -}}
 {{- if eq $step "join" -}}
 {{- $case = "recovery.step=join" }}{{ $used = list "fromPod" "choose" -}}
 {{- else if $recovery.step -}}
-{{- $case = print "recovery.step=" $step }}{{ $used = list "choose" "sources" "claims" "noSalvage" "drill" -}}
+{{- $case = print "recovery.step=" $step }}{{ $used = list "choose" "sources" "claims" "noSalvage" "drill" "replaceOriginal" -}}
 {{- else if $recovery.fromBackup -}}
-{{- $case = "recovery.fromBackup" }}{{ $used = concat $used (list "fromBackup" "drill") -}}
+{{- $case = "recovery.fromBackup" }}{{ $used = concat $used (list "fromBackup" "drill" "replaceOriginal") -}}
 {{- else if $recovery.fromPod -}}
-{{- $case = "recovery.fromPod" }}{{ $used = list "fromPod" "chooseThisState" -}}
+{{- $case = "recovery.fromPod" }}{{ $used = list "fromPod" "chooseThisState" "replaceOriginal" -}}
 {{- end -}}
 {{- range $name, $value := omit $recovery "step" "secret" -}}
 {{- if and $value (not (has $name $used)) }}{{ fail (printf "recovery.%s is not for %s" $name $case) }}{{ end -}}

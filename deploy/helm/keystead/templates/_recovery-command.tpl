@@ -10,7 +10,7 @@
 {{- range $name, $value := pick $recovery "choose" "until" -}}
 {{- if $value }}{{ $arguments = append $arguments (printf "--%s=%s" $name $value) }}{{ end -}}
 {{- end -}}
-{{- range $name, $isSet := pick $recovery "chooseThisState" "drill" "noSalvage" "skipDamaged" -}}
+{{- range $name, $isSet := pick $recovery "chooseThisState" "drill" "noSalvage" "replaceOriginal" "skipDamaged" -}}
 {{- if $isSet }}{{ $arguments = append $arguments (print "--" (kebabcase $name)) }}{{ end -}}
 {{- end -}}
 {{- toJson $arguments -}}
