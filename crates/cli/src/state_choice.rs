@@ -20,7 +20,7 @@ pub fn ensure_nothing_is_dropped(
     let history = &survey.histories[position];
     let mut shortfalls = survey.shortfalls(position);
     if is_copy {
-        shortfalls.retain(|one| !survey.histories[one.other].is_undecided_copy_beside(history));
+        shortfalls.retain(|one| !survey.histories[one.other].is_copy_beside(history));
     }
     let mut cautions = survey.cautions(position);
     cautions.retain(|caution| match caution {

@@ -69,9 +69,11 @@ impl Survey {
             } else if history.rivals(other) && !history.has_abandoned(other) {
                 found.push(Caution::Rival(self.name_of(at)));
             }
+            // A cluster that serves would replace the copy without asking whether it runs.
+            let matters = || history.serves() || !other.is_unused_copy_of(history);
             if history.is_undecided_copy_beside(other) {
                 found.push(Caution::IsCopy(self.name_of(at)));
-            } else if other.is_undecided_copy_beside(history) {
+            } else if other.is_undecided_copy_beside(history) && matters() {
                 found.push(Caution::HasCopy(self.name_of(at)));
             }
             if has_older_root_key(history.view(), other.view())

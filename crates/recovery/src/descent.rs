@@ -2,7 +2,7 @@
 
 use keystead_crypto::seal::newest_epoch;
 use keystead_state::proto::Tenure;
-use keystead_state::{Lineage, RESTORE_ORIGIN, View};
+use keystead_state::{LINEAGE_VERSION, Lineage, RESTORE_ORIGIN, RecordId, Revocation, View};
 
 pub(crate) fn continues(later: &View, earlier: &View) -> bool {
     if later.cluster_id() != earlier.cluster_id() || has_older_root_key(later, earlier) {
@@ -42,6 +42,45 @@ pub(crate) fn changed_beside(other: &View, child: &View) -> bool {
     let parting = child.lineage().ancestry().origins.iter().find(|one| !shared.contains(one));
     parting.is_some_and(|origin| identifying_tenure(other).last_change_ms > origin.began_ms)
         && !continues(child, other)
+}
+
+/// Returns the tenure of the restore that made `child`, if `parent` has every change before it.
+fn restore_from(parent: &View, child: &View) -> Option<Tenure> {
+    let mut tenures = child.lineage().tenures().rev();
+    let restore = tenures.find(|one| one.id == child.incarnation().0)?;
+    let is_from_parent = parent.lineage().includes(tenures.next()?);
+    (is_from_parent && !parent.lineage().includes(restore)).then_some(*restore)
+}
+
+/// Whether `parent` has everything of `child`, apart from the restore that made `child`.
+pub(crate) fn is_unchanged_restore(parent: &View, child: &View) -> bool {
+    let Some(restore) = restore_from(parent, child) else { return false };
+    let later = Vec::from_iter(child.lineage().tenures().rev().take_while(|one| **one != restore));
+    // A newer program raises the cluster version at its first start, which takes one change.
+    let was_raised = child.cluster_version() > parent.cluster_version().max(LINEAGE_VERSION);
+    let is_unchanged = match later[..] {
+        [] => true,
+        [only] => was_raised && only.first_change == only.last_change,
+        _ => false,
+    };
+    // The restore itself may have added the keys of other histories.
+    is_unchanged && !contradicts(parent, child)
+}
+
+/// Whether `child` has this revocation only because the restore that made it has ended all sessions.
+pub(crate) fn is_effect_of_restore(revocation: &Revocation, parent: &View, child: &View) -> bool {
+    let Some(restore) = restore_from(parent, child) else { return false };
+    let cutoff =
+        restore.last_change_ms.saturating_add(parent.clock_set_back_ms()).saturating_add(1);
+    match revocation.subject {
+        RecordId::TransitTokens => true,
+        RecordId::AccountRoot(id) | RecordId::AccountMembers(id) => {
+            child.account(id).is_some_and(|account| {
+                account.sessions_valid_after.0 == cutoff && account.suspension_cutoff.0 < cutoff
+            })
+        }
+        _ => false,
+    }
 }
 
 /// Returns what identifies the history of a state. Before cluster version 12, only its digest does.

@@ -7,7 +7,9 @@ use keystead_state::salvage::Loss;
 use keystead_state::{Difference, IncarnationClaim, Revocation, View};
 use keystead_types::{KeyId, UnixMillis, lower_hex};
 
-use crate::descent::{continues, identifying_tenure, last_common_change, ran_beside_child};
+use crate::descent::{
+    continues, identifying_tenure, is_unchanged_restore, last_common_change, ran_beside_child,
+};
 use crate::source::{NodeReport, Source, SourceKind};
 
 pub struct History {
@@ -111,7 +113,20 @@ impl History {
     /// Whether this history was restored while its original ran, and no operator has chosen between it and
     /// `other`. Such a copy is usually a test.
     pub fn is_undecided_copy_beside(&self, other: &Self) -> bool {
-        self.claim().is_copy_beside(other.claim()) && !other.succeeds(self)
+        self.is_copy_beside(other) && !other.succeeds(self)
+    }
+
+    /// Whether this history was restored while its original ran, and has not replaced `other`.
+    pub fn is_copy_beside(&self, other: &Self) -> bool {
+        self.claim().is_copy_beside(other.claim())
+    }
+
+    /// Whether only files are left of this copy, and `other` has every change that clients made in it.
+    pub(crate) fn is_unused_copy_of(&self, other: &Self) -> bool {
+        self.is_copy_beside(other)
+            && self.is_exact
+            && self.nodes().next().is_none()
+            && is_unchanged_restore(other.view(), self.view())
     }
 
     fn claim(&self) -> IncarnationClaim<'_> {
@@ -149,7 +164,7 @@ impl History {
 
     /// Whether the survey can forget the state of `other`, and list its sources under this history.
     pub(crate) fn can_stand_for(&self, other: &Self) -> bool {
-        if !self.is_exact || self.rivals(other) || self.claim().is_copy_beside(other.claim()) {
+        if !self.is_exact || self.rivals(other) || self.is_copy_beside(other) {
             return false;
         }
         if other.is_named() && !self.is_named() {

@@ -42,10 +42,10 @@ impl Survey {
         choice
     }
 
-    /// Whether the plan needs a choice only because undecided copies of its history exist.
+    /// Whether the plan needs a choice only because copies of its history exist.
     pub fn is_contested_only_by_copies(&self, plan: &Plan) -> bool {
         let history = &self.histories[plan.history];
-        let is_copy = |other: usize| self.histories[other].is_undecided_copy_beside(history);
+        let is_copy = |other: usize| self.histories[other].is_copy_beside(history);
         plan.needs_choice()
             && plan.shortfalls.iter().all(|shortfall| is_copy(shortfall.other))
             && plan.cautions.iter().all(|caution| matches!(caution, Caution::HasCopy(_)))
@@ -74,6 +74,9 @@ fn contends_with(best: &History, other: &History) -> bool {
     if best.serves() || has_drill || best.has_abandoned(other) {
         return false;
     }
+    if other.is_unused_copy_of(best) || has_rejected_copy(best, other) {
+        return false;
+    }
     if best.view().incarnation() == other.view().incarnation() {
         // Only the disks of members can tell a cluster from its clone.
         return best.rivals(other) && best.nodes().chain(other.nodes()).next().is_none();
@@ -82,4 +85,11 @@ fn contends_with(best: &History, other: &History) -> bool {
         || best.rivals(other)
         || changed_beside(best.view(), other.view())
         || changed_beside(other.view(), best.view())
+}
+
+/// A program that cannot read a newer copy records only how far that copy's archive reached.
+fn has_rejected_copy(best: &History, copy: &History) -> bool {
+    let decision = best.view().lineage().ancestry().replacement_of(copy.view().incarnation());
+    copy.is_copy_beside(best)
+        && decision.is_some_and(|one| identifying_tenure(copy.view()).last_change <= one.last_index)
 }

@@ -4,6 +4,7 @@ use keystead_lifecycle::recovery::RecoverySource;
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation};
 
+use crate::descent::is_effect_of_restore;
 use crate::history::{History, Shortfall};
 use crate::source::{Claim, NodeReport, Source, SourceKind, Unread};
 
@@ -141,13 +142,20 @@ impl Survey {
         let history = &self.histories[position];
         let mut found = Vec::new();
         for (at, other) in self.others(position) {
-            if history.has_abandoned(other) || history.continues(other) {
+            if history.has_abandoned(other)
+                || history.continues(other)
+                || other.is_unused_copy_of(history)
+            {
                 continue;
             }
             let mut shortfall = Shortfall::between(history.view(), other.view(), at);
             if !history.serves() {
                 // A new incarnation ends all sessions anyway.
                 shortfall.revocations.retain(|one| !one.ends_only_sessions());
+            } else if other.is_copy_beside(history) || other.succeeds(history) {
+                shortfall
+                    .revocations
+                    .retain(|one| !is_effect_of_restore(one, history.view(), other.view()));
             }
             if !shortfall.is_empty() {
                 found.push(shortfall);

@@ -5,7 +5,7 @@ use keystead_lifecycle::recovery::{Beginning, NewIdentity, RecoverySource};
 use keystead_raft::offline::{Doubts, KnownMember};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, ChooseHistory, IncarnationCause, outcome};
-use keystead_state::{CLUSTER_VERSION, Command, View, apply};
+use keystead_state::{CLUSTER_VERSION, Command, View, apply, required_version};
 use keystead_types::{Incarnation, NodeId};
 
 use crate::{Claim, History, NodeReport, Plan, Source, SourceKind, Survey};
@@ -56,6 +56,7 @@ impl Cluster {
             authorised_at: u64::MAX,
             time_ms: self.view.clock().0 + 1000,
             tenure: self.tenure,
+            version: required_version(&operation),
             operation: Some(operation),
             ..Command::default()
         };
@@ -71,7 +72,8 @@ impl Cluster {
         let mut state = self.state();
         let beginning = Beginning { cause, choice, ..Beginning::default() };
         state.begin_incarnation(identity, &[], beginning).unwrap();
-        Self { view: state.view().clone(), tenure: id }
+        // The beginning has a tenure of its own, whose id is that of the incarnation.
+        Self { view: state.view().clone(), tenure: id + 1000 }
     }
 
     pub fn claim(&self) -> Claim {

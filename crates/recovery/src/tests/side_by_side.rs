@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::proto::IncarnationCause;
 use keystead_state::proto::command::Operation;
+use keystead_state::proto::{IncarnationCause, RaiseVersion, RevokeSessions};
+use keystead_state::{CLUSTER_VERSION, LINEAGE_VERSION};
 
 use super::cluster::{
     Cluster, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
@@ -28,7 +29,7 @@ fn count_contenders(survey: &Survey) -> usize {
 #[test]
 fn a_copy_does_not_stand_for_its_idle_original() {
     let original = Cluster::new();
-    let copy = restore(9, &[&original], &[&original]);
+    let copy = restore(9, &[&original], &[&original]).add_account(3);
     let recovered_copy = restore(10, &[&copy, &original], &[&original]);
     for copy in [&copy, &recovered_copy] {
         assert!(!replaces(copy, &original));
@@ -98,7 +99,63 @@ fn a_running_copy_does_not_keep_a_lost_original_from_being_replaced() {
 fn a_backup_of_an_earlier_timeline_does_not_replace_the_one_that_runs() {
     let first = Cluster::new();
     let second = restore(9, &[&first], &[]).revoke(1);
-    let copy = restore(10, &[&first, &second], &[&second]);
+    let copy = restore(10, &[&first, &second], &[&second]).add_account(3);
     assert!(!replaces(&copy, &second));
     assert!(proposal(&survey_of_archives(&[&copy, &second]), &second).needs_choice());
+}
+
+#[test]
+fn a_copy_without_changes_demands_no_choice_after_a_loss() {
+    for version in [LINEAGE_VERSION, CLUSTER_VERSION] {
+        let idle = Cluster::with(7, version);
+        let mut copy = restore(9, &[&idle], &[&idle]);
+        if version < CLUSTER_VERSION {
+            copy = copy.after(Operation::RaiseVersion(RaiseVersion { version: CLUSTER_VERSION }));
+        }
+        for original in [&idle, &idle.revoke(1)] {
+            let survey = survey_of_archives(&[&copy, original]);
+            assert!(!proposal(&survey, original).needs_choice());
+            assert!(plan_for(&survey, &copy).needs_choice());
+            assert_eq!(count_contenders(&survey_of_archives(&[&copy.revoke(2), original])), 2);
+        }
+    }
+}
+
+#[test]
+fn a_copy_without_changes_counts_if_the_archive_of_its_original_has_lost_its_end() {
+    let (shortened, original) = (Cluster::new(), Cluster::new().revoke(1));
+    let copy = restore(9, &[&original], &[&original]);
+    let survey = survey_of_archives(&[&copy, &shortened]);
+    assert_eq!(listed_revocations(&plan_for(&survey, &shortened)), ["AK1"]);
+}
+
+#[test]
+fn a_choice_against_an_unreadable_copy_stands_but_gives_up_no_change() {
+    let original = Cluster::new();
+    let unused = restore(9, &[&original], &[&original]);
+    for (copy, is_used) in [(&unused, false), (&unused.revoke(2), true)] {
+        let mut survey = survey_of_archives(&[&original]);
+        survey.archive_ends.push(copy.claim());
+        let choice = Operation::ChooseHistory(survey.choice_for(&original.view));
+        let decided = original.revoke(1).after(choice);
+
+        let survey = survey_of_archives(&[copy, &decided]);
+        assert_eq!(count_contenders(&survey), 0);
+        assert_eq!(proposal(&survey, &decided).needs_choice(), is_used);
+        assert_eq!(count_contenders(&survey_of_archives(&[&copy.add_account(3), &decided])), 2);
+    }
+}
+
+#[test]
+fn the_sessions_that_a_test_restore_ends_are_no_revocations() {
+    let original = Cluster::new();
+    let revoke = RevokeSessions { account: 1, ..Default::default() };
+    for test in [restore(9, &[&original], &[&original]), restore(9, &[&original], &[])] {
+        let revoked = test.after(Operation::RevokeSessions(revoke.clone()));
+        for (test, expected) in [(test.add_account(3), 0), (revoked, 1)] {
+            let mut survey = survey_of_archives(&[&test]);
+            original.add_to(&mut survey, serving_node(1));
+            assert_eq!(plan_for(&survey, &original).shortfalls[0].revocations.len(), expected);
+        }
+    }
 }
