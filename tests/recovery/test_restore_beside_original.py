@@ -37,6 +37,9 @@ def test_a_copy_takes_over_only_by_a_choice(cluster):
     keys = [new_key(original.client()) for _ in range(2)]
     await_archived(original)
     restore(copy, cluster.place)
+    await_archived(copy)
+    assert "has all its changes" not in empty.done("recover", "--plan")
+    assert not survey(empty)["Plan"]["NeedsChoice"]
     for node, key in zip((original, copy), keys, strict=True):
         node.client().disable_key(KeyId=key)
         await_archived(node)

@@ -298,3 +298,16 @@ fn the_upgrade_for_helm_repeats_the_arguments_of_the_command() {
     let lines = Step::list(&advice.detour().unwrap());
     assert!(items(&lines, "Let a Job recover")[0].ends_with("--set recovery.replaceOriginal=true"));
 }
+
+#[test]
+fn a_missing_key_is_listed_once_for_all_histories() {
+    let mut survey = Recovery::lacking([create_key(NEW_KEY)]).survey;
+    survey.histories.extend(Recovery::lacking([create_key(NEW_KEY)]).survey.histories);
+    let of_one = report::shortfalls(&survey, 0, &survey.shortfalls(0));
+    let of_all = report::contenders(&survey, &[0, 1, 2, 3]);
+    for lines in [&of_one, &of_all] {
+        assert_eq!(lines.iter().filter(|line| line.contains(NEW_KEY)).count(), 1, "{lines:?}");
+    }
+    let heading = format!("missing from {} and {}:", survey.name_of(0), survey.name_of(2));
+    assert_eq!(items(&of_all, &heading), [format!("key {NEW_KEY} of account {ACCOUNT}")]);
+}

@@ -1,6 +1,6 @@
 //! Describes a survey to the operator. The lines may have users' text, so callers escape them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_recovery::{History, Shortfall, SourceKind, Survey};
 use keystead_state::RecordId;
@@ -40,33 +40,74 @@ pub fn gaps(survey: &Survey) -> Vec<String> {
     lines
 }
 
+/// Lists what a history lacks. A key that several other histories have appears once.
 pub fn shortfalls(survey: &Survey, position: usize, shortfalls: &[Shortfall]) -> Vec<String> {
     let mut lines = Vec::new();
+    let mut listed = BTreeSet::new();
     for shortfall in shortfalls {
-        let parted =
-            shortfall.parted_at.map(|time| format!(", after their last common change at {time}"));
-        lines.push(format!(
-            "History {} lacks this of history {}{}:",
-            survey.name_of(position),
-            survey.name_of(shortfall.other),
-            parted.unwrap_or_default()
-        ));
-        lines.extend(shortfall.keys.iter().map(|loss| format!("  {}", missing_key(loss))));
-        lines.extend(revocations(shortfall).iter().map(|text| format!("  {text}")));
-        let mut listed =
-            BTreeSet::from_iter(shortfall.keys.iter().map(|loss| RecordId::Key(loss.key.id)));
-        listed.extend(shortfall.revocations.iter().map(|revocation| revocation.subject.clone()));
-        let mut others =
-            shortfall.other_changes.iter().filter(|change| !listed.contains(&change.subject));
-        for change in others.by_ref().take(MAX_OTHER_CHANGES) {
-            let there = if change.in_first { "different" } else { "only" };
-            lines.push(format!("  {} {}: {there} there", change.kind, change.name));
-        }
-        if others.next().is_some() {
-            lines.push("  and more changes that take no access away".to_owned());
-        }
+        let keys = shortfall.keys.iter().map(missing_key).filter(|key| listed.insert(key.clone()));
+        let items = Vec::from_iter(keys.chain(changes_besides_keys(shortfall)));
+        lines.extend(section(heading(survey, position, shortfall), &items));
     }
     lines
+}
+
+/// Lists what each of these histories lacks. A key that several of them lack appears once.
+pub fn mutual_shortfalls(survey: &Survey, positions: &[usize]) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut missing_from: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for &position in positions {
+        let name = survey.name_of(position);
+        for shortfall in survey.shortfalls(position) {
+            let changes = changes_besides_keys(&shortfall);
+            lines.extend(section(heading(survey, position, &shortfall), &changes));
+            for loss in &shortfall.keys {
+                missing_from.entry(missing_key(loss)).or_default().insert(name.clone());
+            }
+        }
+    }
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (key, names) in missing_from {
+        groups.entry(Vec::from_iter(names).join(" and ")).or_default().push(key);
+    }
+    for (names, keys) in groups {
+        lines.extend(section(format!("These keys are missing from {names}:"), &keys));
+    }
+    lines
+}
+
+fn section(heading: String, items: &[String]) -> Vec<String> {
+    let mut lines = Vec::from_iter((!items.is_empty()).then_some(heading));
+    lines.extend(items.iter().map(|item| format!("  {item}")));
+    lines
+}
+
+fn heading(survey: &Survey, position: usize, shortfall: &Shortfall) -> String {
+    let parted =
+        shortfall.parted_at.map(|time| format!(", after their last common change at {time}"));
+    format!(
+        "History {} lacks this of history {}{}:",
+        survey.name_of(position),
+        survey.name_of(shortfall.other),
+        parted.unwrap_or_default()
+    )
+}
+
+fn changes_besides_keys(shortfall: &Shortfall) -> Vec<String> {
+    let mut items = revocations(shortfall);
+    let mut listed =
+        BTreeSet::from_iter(shortfall.keys.iter().map(|loss| RecordId::Key(loss.key.id)));
+    listed.extend(shortfall.revocations.iter().map(|revocation| revocation.subject.clone()));
+    let mut others =
+        shortfall.other_changes.iter().filter(|change| !listed.contains(&change.subject));
+    for change in others.by_ref().take(MAX_OTHER_CHANGES) {
+        let there = if change.in_first { "different" } else { "only" };
+        items.push(format!("{} {}: {there} there", change.kind, change.name));
+    }
+    if others.next().is_some() {
+        items.push("and more changes that take no access away".to_owned());
+    }
+    items
 }
 
 /// Describes histories that ran at the same time, and prefers none.
@@ -78,8 +119,8 @@ pub fn contenders(survey: &Survey, positions: &[usize]) -> Vec<String> {
         names.join(", ")
     );
     let mut lines = vec![String::new(), summary];
+    lines.extend(mutual_shortfalls(survey, positions));
     for (&position, name) in positions.iter().zip(&names) {
-        lines.extend(shortfalls(survey, position, &survey.shortfalls(position)));
         for caution in survey.cautions(position) {
             lines.push(format!("Take care with history {name}: {caution}."));
         }
@@ -146,7 +187,15 @@ fn relation(survey: &Survey, position: usize) -> Option<String> {
     {
         return Some("It is an undecided copy, restored while its original ran.".to_owned());
     }
-    if let Some((at, _)) = others().find(|(_, other)| other.is_exact && other.continues(history)) {
+    // A test has all changes of an idle original, but that is no reason to prefer the test.
+    let may_be_test = |other: &History| {
+        other.is_copy_beside(history)
+            || other.view().lineage().is_drill()
+            || (other.succeeds(history) && !other.serves())
+    };
+    let has_all =
+        |other: &History| other.is_exact && !may_be_test(other) && other.continues(history);
+    if let Some((at, _)) = others().find(|(_, other)| has_all(other)) {
         return Some(format!("History {} has all its changes.", survey.name_of(at)));
     }
     let (at, _) = others().find(|(_, other)| other.has_abandoned(history))?;
