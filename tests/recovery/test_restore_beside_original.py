@@ -6,7 +6,9 @@ from support.archive_sites import (
     archiving,
     await_archived,
     history_of_timeline,
+    lose_site,
     new_key,
+    refusal,
     restore,
     spare_machine,
     survey,
@@ -29,7 +31,7 @@ def assert_replaced(node):
     node.kill()
     node.launch()
     eventually(lambda: "was replaced" in node.last_words(), PATIENCE_SECONDS, node.last_words)
-    assert not node.is_ready
+    assert not node.is_ready and "only a test restore" in node.last_words()
 
 
 def test_a_copy_takes_over_only_by_a_choice(cluster):
@@ -89,3 +91,20 @@ def test_a_flag_replaces_an_original_that_runs(cluster):
     restore(successor, cluster.place, "--replace-original")
     await_archived(successor)
     assert_replaced(cluster.nodes[0])
+
+
+def test_a_discarded_copy_that_claims_to_replace_production_is_not_restored(cluster):
+    [original], [archive] = cluster.nodes, cluster.place.glob("archive-*")
+    copy = spare_machine(cluster)
+    # 0.5.0 makes this claim without the flag.
+    restore(copy, cluster.place, "--replace-original")
+    await_archived(copy)
+    copy.stop()
+    key = new_key(original.client())
+    await_archived(original)
+    lose_site(cluster)
+    for options in [], ["--drill"], ["--choose-this-state"]:
+        said = refusal(original, cluster.place, *options)
+        assert str(archive) in said.partition("Name one")[2]
+        assert key in said and "--choose-this-state" not in said
+    assert [one["KeyId"] for one in restore(original, archive).list_keys()["Keys"]] == [key]

@@ -17,7 +17,7 @@ use keystead_state::{AUDIT_VERSION, View};
 use keystead_types::Incarnation;
 
 use crate::install::installed_seal;
-use crate::output::print_line;
+use crate::output::{escape_controls, print_line};
 use crate::packaged_service::{CONFIG_DIR, is_run_by_install};
 use crate::seal_advice::advice_after_recovery;
 use crate::secret::{SecretArguments, eprint_line};
@@ -92,6 +92,13 @@ impl NewIncarnation {
             ));
         }
         print_notice(config, &survey, view);
+        if let Some(original) = survey.outlasting_original(view) {
+            eprint_line(&escape_controls(&format!(
+                "warning: this state's timeline has replaced {original}, which went on until {}. If this \
+                 state comes from a test, name that archive in `keystead backup restore` instead.",
+                original.time
+            )));
+        }
         warn_of_running(&survey, view, &self.running);
         let choice = match self.cause {
             IncarnationCause::Drill => ChooseHistory::default(),

@@ -1,6 +1,6 @@
 //! The guard of the commands that are told which state to take: `cluster recover` and `backup restore`.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use keystead_recovery::{Caution, Survey};
 
 use crate::output::escape_controls;
@@ -33,13 +33,13 @@ pub fn ensure_nothing_is_dropped(
         return Ok(());
     }
     eprint_lines(&report::histories(survey));
-    eprint_lines(&report::shortfalls(survey, position, &shortfalls));
+    let contenders = survey.contenders(&survey.plan(position));
+    eprint_lines(&match contenders.is_empty() {
+        true => report::shortfalls(survey, position, &shortfalls),
+        false => report::mutual_shortfalls(survey, &contenders),
+    });
+    ensure_one_is_named(survey, position, is_chosen, is_copy)?;
     eprint_lines(&Vec::from_iter(cautions.iter().map(|caution| format!("Take care: {caution}."))));
-    for other in survey.contenders(&survey.plan(position)) {
-        if other != position {
-            eprint_lines(&report::shortfalls(survey, other, &survey.shortfalls(other)));
-        }
-    }
     let name = survey.name_of(position);
     ensure!(
         is_chosen,
@@ -51,6 +51,36 @@ pub fn ensure_nothing_is_dropped(
         "You have chosen history {name}. `keystead cluster salvage` can add keys later."
     ));
     Ok(())
+}
+
+/// Refuses to decide between timelines that ran at the same time, if the operator's source has several.
+fn ensure_one_is_named(
+    survey: &Survey,
+    position: usize,
+    is_chosen: bool,
+    is_copy: bool,
+) -> Result<()> {
+    let history = &survey.histories[position];
+    let mut positions = survey.named_alternatives(position, is_chosen);
+    if is_copy {
+        positions.retain(|other| !survey.histories[*other].is_copy_beside(history));
+    }
+    if positions.is_empty() {
+        return Ok(());
+    }
+    positions.push(position);
+    positions.sort_unstable();
+    let sources = Vec::from_iter(positions.into_iter().map(|at| {
+        let source = &survey.histories[at].sources[0];
+        let location = escape_controls(&source.location);
+        format!("{location} (history {}, up to {})", survey.name_of(at), source.time)
+    }));
+    bail!(
+        "the source has timelines that ran at the same time, and any of them may be a test; nothing was \
+         changed. Go on with the one that your clients have used. `keystead recover` lets you choose \
+         it, and adds the keys of the others. Name one to restore it alone: {}",
+        sources.join(", ")
+    )
 }
 
 pub fn eprint_lines(lines: &[String]) {

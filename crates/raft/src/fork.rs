@@ -51,7 +51,8 @@ impl fmt::Display for Fork {
             Some(successor) => write!(
                 f,
                 "this cluster was replaced: the archive in {witness} shows that timeline \
-                 {successor} has taken its place"
+                 {successor} has taken its place. If that was only a test restore, you must choose \
+                 this node's history"
             )?,
             None if self.is_archive => write!(
                 f,

@@ -209,7 +209,8 @@ impl fmt::Display for Caution {
                 f,
                 "its timeline {incarnation} has replaced that of the nodes here, and may serve elsewhere. \
                  If it does, choose nothing here: leave this node stopped, or name the members that \
-                 serve in cluster.seeds and repeat this command"
+                 serve in cluster.seeds and repeat this command. If it was only a test restore, choose the \
+                 history of the nodes here instead"
             ),
             Self::OlderRootKey(other) => {
                 write!(f, "it is under a root key that history {other} has replaced")

@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 
 use keystead_state::View;
 use keystead_state::proto::ChooseHistory;
-use keystead_types::Incarnation;
+use keystead_types::{Incarnation, UnixMillis};
 
 use crate::caution::Caution;
 use crate::descent::{changed_beside, identifying_tenure};
 use crate::history::History;
 use crate::plan::Plan;
+use crate::source::{Source, SourceKind};
 use crate::survey::Survey;
+
+/// The archives of two clusters that were lost together end within this time of each other.
+const SAME_END_MS: u64 = 2 * 60_000;
 
 impl Survey {
     /// Whether a restore of `chosen` is only a copy, because its original is among the `running`
@@ -64,6 +68,42 @@ impl Survey {
         found.sort_unstable();
         found
     }
+
+    /// Returns the positions of the timelines that the operator's source has beside `best`, if the
+    /// operator must name one. With `is_accepted`, the operator has agreed to a loss. That suffices only
+    /// where the ends of the histories do not suggest that `best` is a discarded test.
+    pub fn named_alternatives(&self, best: usize, is_accepted: bool) -> Vec<usize> {
+        let history = &self.histories[best];
+        let mut found = self.contenders(&self.plan(best));
+        found.retain(|position| {
+            let other = &self.histories[*position];
+            // A test restore by 0.5.0 claims to replace its original, so that claim proves nothing.
+            let is_evident = match history.succeeds(other) {
+                true => outlasts(history.view().clock(), other.view()),
+                false => !outlasts(other.view().clock(), history.view()),
+            };
+            let is_settled = is_accepted && is_evident;
+            other.is_named()
+                && other.view().incarnation() != history.view().incarnation()
+                && !is_settled
+        });
+        found
+    }
+
+    /// Returns an archive that `chosen` claims to have replaced, and that went on after `chosen` had
+    /// ended. Either `chosen` was a test, or a lost site has returned.
+    pub fn outlasting_original<'s>(&'s self, chosen: &'s View) -> Option<&'s Source> {
+        self.relatives_of(chosen).flat_map(|history| &history.sources).find(|source| {
+            let decision = chosen.lineage().ancestry().replacement_of(source.incarnation);
+            source.kind == SourceKind::Archive
+                && decision.is_some_and(|one| one.last_index < source.index)
+                && outlasts(source.time, chosen)
+        })
+    }
+}
+
+fn outlasts(end: UnixMillis, other: &View) -> bool {
+    end > other.clock().plus(SAME_END_MS)
 }
 
 fn contends_with(best: &History, other: &History) -> bool {

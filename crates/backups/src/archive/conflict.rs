@@ -128,7 +128,9 @@ impl fmt::Display for HistoryConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let finding = match self.kind {
             ConflictKind::OtherBranch => "has segments from another history of this cluster",
-            ConflictKind::Successor => "shows that it has replaced this cluster",
+            ConflictKind::Successor => {
+                "shows that it has replaced this cluster, which will not serve after a full restart"
+            }
             ConflictKind::WentOn => "has grown, so its members may have served beside this cluster",
             ConflictKind::Undecided => "has another history, on which no operator has decided",
         };

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use keystead_state::proto::command::Operation;
-use keystead_state::proto::{IncarnationCause, RaiseVersion, RevokeSessions};
+use keystead_state::proto::{IncarnationCause, RaiseVersion, RevokeSessions, Tick};
 use keystead_state::{CLUSTER_VERSION, LINEAGE_VERSION};
 
 use super::cluster::{
     Cluster, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
 };
-use crate::{Action, Survey};
+use crate::{Action, SourceKind, Survey};
 
 /// Restores the first of the archives.
 fn restore(id: u64, archives: &[&Cluster], running: &[&Cluster]) -> Cluster {
@@ -24,6 +24,21 @@ fn replaces(one: &Cluster, other: &Cluster) -> bool {
 
 fn count_contenders(survey: &Survey) -> usize {
     survey.contenders(&survey.plan(survey.propose(|_| true).unwrap())).len()
+}
+
+fn idle_for(minutes: u64, cluster: &Cluster) -> Cluster {
+    (0..60 * minutes).fold(cluster.clone(), |cluster, _| cluster.after(Operation::Tick(Tick {})))
+}
+
+fn demands_name(named: &[&Cluster], others: &[&Cluster], is_accepted: bool) -> bool {
+    let mut survey = survey_of_archives(others);
+    for cluster in named {
+        let mut history = cluster.found_in(SourceKind::Archive);
+        history.sources[0].is_named = true;
+        survey.add(history);
+    }
+    let best = survey.propose(|history| history.is_named()).unwrap();
+    !survey.named_alternatives(best, is_accepted).is_empty()
 }
 
 #[test]
@@ -157,5 +172,37 @@ fn the_sessions_that_a_test_restore_ends_are_no_revocations() {
             original.add_to(&mut survey, serving_node(1));
             assert_eq!(plan_for(&survey, &original).shortfalls[0].revocations.len(), expected);
         }
+    }
+}
+
+#[test]
+fn a_claim_to_replace_an_original_that_went_on_demands_a_name() {
+    let claimant = restore(9, &[&Cluster::new()], &[]);
+    let original = Cluster::new().add_account(3).revoke(1);
+    for is_accepted in [false, true] {
+        assert!(demands_name(&[&original, &claimant], &[], is_accepted));
+        assert!(demands_name(&[&idle_for(3, &original), &claimant], &[], is_accepted));
+        assert!(!demands_name(&[&original], &[&claimant], is_accepted));
+        assert!(!demands_name(&[&Cluster::new(), &claimant], &[], is_accepted));
+        let real_successor = idle_for(3, &claimant);
+        assert_eq!(demands_name(&[&original, &real_successor], &[], is_accepted), !is_accepted);
+    }
+}
+
+#[test]
+fn an_accepted_loss_does_not_drop_a_copy_that_outlasted_its_original() {
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]).revoke(1);
+    assert!(demands_name(&[&original, &copy], &[], false));
+    assert!(!demands_name(&[&original, &copy], &[], true));
+    assert!(demands_name(&[&original, &idle_for(3, &copy)], &[], true));
+}
+
+#[test]
+fn an_idle_original_that_outlasted_its_successor_is_noticed() {
+    let successor = restore(9, &[&Cluster::new()], &[]);
+    for (minutes, is_noticed) in [(1, false), (3, true)] {
+        let survey = survey_of_archives(&[&idle_for(minutes, &Cluster::new()), &successor]);
+        assert_eq!(survey.outlasting_original(&successor.view).is_some(), is_noticed);
     }
 }
