@@ -92,6 +92,10 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
             history.state.clone()
         }
     };
+    if !arguments.choose_this_state {
+        // What is refused even for a copy needs no wait for the original's answer.
+        ensure_nothing_is_dropped(survey, position, false, true)?;
+    }
     let running = match arguments.drill || arguments.replace_original {
         true => BTreeSet::new(),
         false => surveyed.running_timelines(state.view()).await,

@@ -129,7 +129,7 @@ impl History {
             && is_unchanged_restore(other.view(), self.view())
     }
 
-    fn claim(&self) -> IncarnationClaim<'_> {
+    pub(crate) fn claim(&self) -> IncarnationClaim<'_> {
         let view = self.view();
         IncarnationClaim { incarnation: view.incarnation(), ancestry: view.lineage().ancestry() }
     }

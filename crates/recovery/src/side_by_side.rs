@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::View;
 use keystead_state::proto::ChooseHistory;
+use keystead_state::{IncarnationClaim, View};
 use keystead_types::{Incarnation, UnixMillis};
 
 use crate::caution::Caution;
@@ -15,6 +15,8 @@ use crate::survey::Survey;
 
 /// The archives of two clusters that were lost together end within this time of each other.
 const SAME_END_MS: u64 = 2 * 60_000;
+/// A timeline has stopped if its archive ends so much earlier than another. This allows for clock skew.
+const LONG_SILENCE_MS: u64 = 15 * 60_000;
 
 impl Survey {
     /// Whether a restore of `chosen` is only a copy, because its original is among the `running`
@@ -29,6 +31,20 @@ impl Survey {
         let is_member = self.nodes().any(|(source, _)| source.incarnation == own);
         running.contains(&own)
             || (!is_member && self.relatives_of(chosen).map(History::view).any(has_taken_over))
+    }
+
+    /// Whether a restore of `chosen` need not ask `timeline`: it is a copy or was replaced, and its
+    /// archive ended long before `chosen` did.
+    pub fn is_long_gone(&self, timeline: Incarnation, chosen: &View) -> bool {
+        let ancestry = chosen.lineage().ancestry();
+        let own = IncarnationClaim { incarnation: chosen.incarnation(), ancestry };
+        let mut claims = self.relatives_of(chosen).map(History::claim);
+        let is_copy = claims.any(|one| one.incarnation == timeline && one.is_copy_beside(own));
+        let ends = self.archive_ends.iter().filter(|end| end.incarnation == timeline);
+        let end = ends.map(|end| end.time).max();
+        (is_copy || ancestry.replacement_of(timeline).is_some())
+            && end.is_some_and(|end| end.plus(LONG_SILENCE_MS) < chosen.clock())
+            && !self.has_running_original(chosen, &BTreeSet::from([timeline]))
     }
 
     /// Like [`Self::choice_for_successor_of`], but decides nothing against the `running` incarnations.

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use keystead_types::UnixMillis;
+use futures::future::join_all;
+use keystead_types::{Incarnation, UnixMillis};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::folder::{ArchiveFolder, ROLL_CALL, random_id};
@@ -32,13 +34,63 @@ pub struct RollCall {
 }
 
 impl RollCall {
+    /// Returns for each archive whether it keeps growing. Once that of an original does, the others
+    /// no longer matter, and those that have not answered yet count as silent.
+    pub async fn find_writers(
+        calls: &[&Self],
+        now: UnixMillis,
+        is_original: impl Fn(Incarnation) -> bool,
+    ) -> Vec<io::Result<bool>> {
+        let (sender, receiver) = watch::channel(());
+        let mut asking = Vec::new();
+        for call in calls {
+            let (settle, settled) = (&sender, receiver.clone());
+            let is_decisive = is_original(call.folder.id.incarnation);
+            asking.push(async move {
+                let answer = call.finds_writer(now, settled).await;
+                if is_decisive && matches!(answer, Ok(true)) {
+                    settle.send_replace(());
+                }
+                answer
+            });
+        }
+        join_all(asking).await
+    }
+
+    /// Tells the operator what the call waits for, if it is expected to wait.
+    pub fn describe_wait(&self, now: UnixMillis) -> Option<String> {
+        let timeline = self.folder.id.incarnation;
+        let (answer, idle) = (ANSWER_TIME.as_secs(), IDLE_TIME.as_secs());
+        if self.expects_answer {
+            return Some(format!(
+                "Waiting {answer} seconds for an answer of timeline {timeline}. If the result is \
+                 unclear, this takes up to {} seconds more.",
+                2 * idle
+            ));
+        }
+        self.has_ended_recently(now).then(|| {
+            format!(
+                "Timeline {timeline} cannot be asked, as with 0.5.0 or earlier. Waiting up to {idle} \
+                 seconds for each of two segments, which an idle cluster writes once a minute."
+            )
+        })
+    }
+
+    fn has_ended_recently(&self, now: UnixMillis) -> bool {
+        now.0.saturating_sub(self.ended_at.0) <= LONG_SILENCE_MS
+    }
+
     /// Returns whether the archive keeps growing. It must grow twice, because a member that has lost its
     /// quorum still archives its last entries.
-    pub async fn finds_writer(&self, now: UnixMillis) -> io::Result<bool> {
+    async fn finds_writer(
+        &self,
+        now: UnixMillis,
+        mut settled: watch::Receiver<()>,
+    ) -> io::Result<bool> {
         let mut watch = Watch { folder: &self.folder, known: self.known_segments.clone() };
         // The cluster may have been lost after it wrote these segments, while the restore was reading.
         let was_active = watch.look_at_end().await;
-        let is_recent = was_active || now.0.saturating_sub(self.ended_at.0) <= LONG_SILENCE_MS;
+        let is_recent = was_active || self.has_ended_recently(now);
         let idle_deadline = Instant::now() + if is_recent { IDLE_TIME } else { Duration::ZERO };
         let file = if self.expects_answer { self.put_file().await.ok() } else { None };
         let watching = async {
@@ -52,7 +104,11 @@ impl RollCall {
             has_grown = has_grown || watch.grows_by(idle_deadline).await?;
             io::Result::Ok(has_grown && watch.grows_again().await)
         };
-        let result = watching.await;
+        let result = tokio::select! {
+            biased;
+            result = watching => result,
+            _ = settled.changed() => Ok(false),
+        };
         if let Some(file) = &file
             && self.has_stayed(file).await
         {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::join_all;
 use keystead_backups::archive::RollCall;
 use keystead_config::Config;
 use keystead_recovery::{Inventory, SourceKind};
@@ -29,24 +28,32 @@ pub fn prepare_roll_calls(config: &Config, inventory: &Inventory) -> Vec<RollCal
 }
 
 impl Surveyed<'_> {
-    /// Returns the timelines of the cluster of `view` that keep writing to their archives.
+    /// Returns the timelines of the cluster of `view` that keep writing to their archives. If the
+    /// original is among them, a restore replaces nothing, and the result may lack the others.
     pub async fn running_timelines(&self, view: &View) -> BTreeSet<Incarnation> {
         // Members that have answered are known not to serve.
         let members = self.survey.nodes().filter(|(source, _)| source.kind == SourceKind::Member);
         let compared = BTreeSet::from_iter(members.map(|(source, _)| source.incarnation));
         let calls = Vec::from_iter(self.roll_calls.iter().filter(|call| {
             let id = &call.folder.id;
-            Some(id.cluster) == view.cluster_id() && !compared.contains(&id.incarnation)
+            Some(id.cluster) == view.cluster_id()
+                && !compared.contains(&id.incarnation)
+                && !self.survey.is_long_gone(id.incarnation, view)
         }));
-        if !calls.is_empty() {
-            eprint_line(
-                "Checking whether the original cluster still writes to its archive. This takes \
-                 about 10 seconds, or one to two minutes if the cluster cannot be asked.",
-            );
-        }
         // The wait is in real time, so the clock that tests can move does not apply.
         let now = keystead_aws_client::now();
-        let answers = join_all(calls.iter().map(|call| call.finds_writer(now))).await;
+        let waits = BTreeSet::from_iter(calls.iter().filter_map(|call| call.describe_wait(now)));
+        if !waits.is_empty() {
+            eprint_line(
+                "Checking whether the original cluster still writes to its archive. A drill skips \
+                 this. So does --replace-original, for an original that is gone for good.",
+            );
+        }
+        waits.iter().for_each(|wait| eprint_line(wait));
+        let is_original = |timeline: Incarnation| {
+            self.survey.has_running_original(view, &BTreeSet::from([timeline]))
+        };
+        let answers = RollCall::find_writers(&calls, now, is_original).await;
         let mut running = BTreeSet::new();
         for (call, answer) in calls.into_iter().zip(answers) {
             match answer {

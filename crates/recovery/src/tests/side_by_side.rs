@@ -206,3 +206,18 @@ fn an_idle_original_that_outlasted_its_successor_is_noticed() {
         assert_eq!(survey.outlasting_original(&successor.view).is_some(), is_noticed);
     }
 }
+
+#[test]
+fn a_copy_that_ended_long_ago_is_not_asked_but_an_original_always_is() {
+    let is_long_gone = |other: &Cluster, chosen: &Cluster| {
+        let mut survey = survey_of_archives(&[other, chosen]);
+        survey.archive_ends.push(other.claim());
+        survey.is_long_gone(other.view.incarnation(), &chosen.view)
+    };
+    let original = Cluster::new();
+    let copy = restore(9, &[&original], &[&original]);
+    assert!(is_long_gone(&copy, &idle_for(16, &original)));
+    assert!(!is_long_gone(&copy, &idle_for(3, &original)));
+    assert!(!is_long_gone(&original, &idle_for(16, &copy)));
+    assert!(!is_long_gone(&original, &idle_for(16, &original)));
+}

@@ -1,5 +1,6 @@
 //! A restore finds out whether an idle cluster still runs.
 
+use std::io;
 use std::sync::Arc;
 
 use keystead_state::proto::Tick;
@@ -32,6 +33,10 @@ async fn open(store: &MemoryStore, site: &Site) -> RollCall {
     ArchiveReader::open(folder).await.unwrap().roll_call()
 }
 
+async fn finds_writer(call: &RollCall, now: UnixMillis) -> io::Result<bool> {
+    RollCall::find_writers(&[call], now, |_| true).await.remove(0)
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_idle_cluster_answers_each_call_and_a_lost_one_costs_seconds() {
     let store = MemoryStore::new(1);
@@ -39,13 +44,13 @@ async fn an_idle_cluster_answers_each_call_and_a_lost_one_costs_seconds() {
     let answering = answer(&site).await;
     // The restoring machine's clock plays no part.
     for now in [UnixMillis(0), UnixMillis(u64::MAX)] {
-        assert!(open(&store, &site).await.finds_writer(now).await.unwrap());
+        assert!(finds_writer(&open(&store, &site).await, now).await.unwrap());
     }
     let call = open(&store, &site).await;
     answering.abort();
     site.stop().await;
     let began = Instant::now();
-    assert!(!call.finds_writer(UnixMillis(0)).await.unwrap());
+    assert!(!finds_writer(&call, UnixMillis(0)).await.unwrap());
     assert!(began.elapsed().as_secs() < 15);
     assert!(files(&store, "roll-call").is_empty());
 }
@@ -62,7 +67,7 @@ async fn leftover_files_do_not_hide_a_running_cluster() {
 
     let far_ahead = SegmentName { last: 900_000, count: 1, id: 1 };
     store.put(&format!("{}/{far_ahead}", site.id()), "");
-    assert!(open(&store, &site).await.finds_writer(UnixMillis(0)).await.unwrap());
+    assert!(finds_writer(&open(&store, &site).await, UnixMillis(0)).await.unwrap());
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,12 +84,12 @@ async fn a_cluster_that_cannot_be_asked_is_found_by_its_idle_segments() {
         let call = open(&store, &site).await;
         site.propose(Operation::Tick(Tick {})).await;
         let now = site.server.view().clock();
-        assert!(!call.finds_writer(now.plus(UnixMillis::DAY_MS)).await.unwrap());
+        assert!(!finds_writer(&call, now.plus(UnixMillis::DAY_MS)).await.unwrap());
         let next_idle_tick = async {
             wait(65).await;
             site.propose(Operation::Tick(Tick {})).await;
         };
-        let (found, ()) = tokio::join!(call.finds_writer(now), next_idle_tick);
+        let (found, ()) = tokio::join!(finds_writer(&call, now), next_idle_tick);
         assert!(found.unwrap(), "{operation:?}");
     }
 }
@@ -101,7 +106,7 @@ async fn the_last_segments_of_a_lost_cluster_are_no_answer() {
         wait(3).await;
         site.change(1).await;
     };
-    let (found, ()) = tokio::join!(call.finds_writer(UnixMillis(0)), last_segment);
+    let (found, ()) = tokio::join!(finds_writer(&call, UnixMillis(0)), last_segment);
     assert!(!found.unwrap());
 }
 
@@ -116,4 +121,23 @@ async fn a_node_answers_a_file_that_it_may_not_read() {
     store.change_faults(|faults| faults.refusals.push(refusal));
     wait(20).await;
     assert!(files(&store, ".segment").len() >= before + 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_answer_of_an_original_ends_the_wait_for_the_others() {
+    let (store, other_store) = (MemoryStore::new(1), MemoryStore::new(2));
+    let (site, other) = (Site::new(&store, DAILY).await, Site::new(&other_store, DAILY).await);
+    let _answering = answer(&site).await;
+    answer(&other).await.abort();
+    let silent = open(&other_store, &other).await;
+    other.stop().await;
+    for is_original in [true, false] {
+        let running = open(&store, &site).await;
+        let began = Instant::now();
+        let found =
+            RollCall::find_writers(&[&silent, &running], UnixMillis(0), |_| is_original).await;
+        assert!(matches!(found[..], [Ok(false), Ok(true)]));
+        assert_eq!(began.elapsed().as_secs() < 10, is_original);
+        assert!(files(&other_store, "roll-call").is_empty());
+    }
 }
