@@ -65,6 +65,14 @@ def test_the_profile_counts_otherwise(server, trial, profile, tmp_path, line, an
     assert count_keys(server) == before + 1
 
 
+def test_a_script_with_yes_is_not_asked_at_a_terminal(server, trial, profile, tmp_path):
+    key = server.client().create_key()["KeyMetadata"]["KeyId"]
+    line = f"{binary()} key schedule-deletion {key} --yes"
+    person = Typist(line, tmp_path, trial.shell(**profile))
+    assert (person.answer(["no"]), person.answered) == (0, 0), person.said
+    assert "AWS_ENDPOINT_URL_KMS is not used" in person.said
+
+
 def test_a_bare_access_key_comes_with_a_warning(server, profile):
     done = server.run("account", "create", "970000000097", **profile)
     names = [match[1] for match in map(EXPORT.match, done.stdout.splitlines()) if match]

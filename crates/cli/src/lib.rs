@@ -338,6 +338,7 @@ fn parse_arguments(commit: &str) -> Arguments {
     let module = fips::module().map(|module| format!(" with {module}")).unwrap_or_default();
     let version: &str = format!("{VERSION} (commit {commit}){module}").leak();
     let matches = help::group_commands(Arguments::command().version(version)).try_get_matches();
+    let matches = matches.inspect(profile_conflict::note_yes);
     let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     arguments.unwrap_or_else(|error| exit_with_clap_error(&error))
 }

@@ -4,6 +4,7 @@ use std::io::{IsTerminal, stderr, stdin};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, ensure};
+use clap::ArgMatches;
 use keystead_aws_client::endpoints::{self, Conflict};
 use keystead_aws_client::profile_folder;
 
@@ -11,6 +12,16 @@ use crate::secret::{ask_yes_no, warn};
 
 /// A command may connect several times, but asks only once.
 static IS_CONFIRMED: AtomicBool = AtomicBool::new(false);
+
+/// Takes the `--yes` of any command as the answer, because a script may have a terminal too.
+pub fn note_yes(mut matches: &ArgMatches) {
+    while let Some((_, of_subcommand)) = matches.subcommand() {
+        matches = of_subcommand;
+        if matches!(matches.try_get_one::<bool>("yes"), Ok(Some(true))) {
+            IS_CONFIRMED.store(true, Ordering::Relaxed);
+        }
+    }
+}
 
 /// Asks at a terminal if two variables name different endpoints, unless an option names one.
 pub fn confirm(endpoint_option: Option<&str>) -> Result<()> {
