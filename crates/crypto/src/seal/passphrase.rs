@@ -123,21 +123,25 @@ fn open_with_any(
 /// Returns the forms in which a passphrase may have been set, the likeliest first. Some seals have
 /// kept a byte order mark, and `echo TEXT | keystead` on Windows appends a space.
 fn forms(passphrase: &str) -> Vec<Zeroizing<String>> {
-    let bare = without_mark(passphrase);
-    let trimmed = bare.trim();
+    // A file on standard input sets only this line, but `--secret-file` gives all its lines.
+    let first_line = passphrase.lines().find(|line| !without_mark(line).trim().is_empty());
     let mut distinct = Vec::new();
-    for parts in [
-        ["", bare, ""],
-        ["", passphrase, ""],
-        [BYTE_ORDER_MARK, bare, ""],
-        ["", trimmed, ""],
-        ["", trimmed, " "],
-        [BYTE_ORDER_MARK, trimmed, ""],
-        [BYTE_ORDER_MARK, trimmed, " "],
-    ] {
-        let form: Zeroizing<String> = Zeroizing::new(parts.concat());
-        if !distinct.contains(&form) {
-            distinct.push(form);
+    for text in [passphrase, first_line.unwrap_or(passphrase)] {
+        let bare = without_mark(text);
+        let trimmed = bare.trim();
+        for parts in [
+            ["", bare, ""],
+            ["", text, ""],
+            [BYTE_ORDER_MARK, bare, ""],
+            ["", trimmed, ""],
+            ["", trimmed, " "],
+            [BYTE_ORDER_MARK, trimmed, ""],
+            [BYTE_ORDER_MARK, trimmed, " "],
+        ] {
+            let form: Zeroizing<String> = Zeroizing::new(parts.concat());
+            if !distinct.contains(&form) {
+                distinct.push(form);
+            }
         }
     }
     distinct
@@ -249,6 +253,13 @@ mod tests {
                 assert!(matches!(wrong, Err(SealError::WrongPassphrase(_))));
             }
         }
+    }
+
+    #[test]
+    fn only_the_first_line_of_a_longer_file_opens_a_seal() {
+        let sealed = wrap(create_with(CHEAP, TEXT));
+        assert!(open(&format!("\r\n{TEXT}\r\na note"), &sealed).is_ok());
+        assert!(open(&format!("a note\n{TEXT}"), &sealed).is_err());
     }
 
     #[test]
