@@ -231,7 +231,7 @@ fetch_python_source() {
 # ignore_client_settings: keeps the user's profiles, tokens and proxy from the clients of the tests' nodes.
 ignore_client_settings() {
   local name exceptions="${no_proxy:-${NO_PROXY:-}}"
-  for name in "${!AWS_@}" "${!VAULT_@}" "${!BAO_@}"; do
+  for name in "${!AWS_@}" "${!VAULT_@}" "${!BAO_@}" KEYSTEAD_{PROFILE,CA_BUNDLE_ONLY,DECRYPT_REPEATED_NAMES}; do
     # These are for the build of AWS-LC.
     [[ "$name" == AWS_LC_* ]] || unset "$name"
   done

@@ -13,10 +13,12 @@ def test_core(): pathlib.Path("core.ran").touch(exist_ok=False)
 def test_extra(): pathlib.Path("extra.ran").touch(exist_ok=False)
 """
 CLIENT = """
+import os
 import boto3
 from botocore.utils import get_environ_proxies as proxies
 def test_it():
     assert boto3.Session().region_name is None
+    assert "KEYSTEAD_PROFILE" not in os.environ
     assert not proxies("http://127.0.0.1") and not proxies("http://own.invalid")
     assert proxies("http://downloads.invalid")
 """
@@ -223,7 +225,7 @@ def test_clients_get_neither_the_profile_nor_the_proxy_of_the_user(clone):
     clone.write("tests/test_client.py", CLIENT)
     aws = {"AWS_PROFILE": "gone", "AWS_CONFIG_FILE": str(clone.root / "config")}
     proxy = {"http_proxy": "http://proxy.invalid", "NO_PROXY": "own.invalid"}
-    done = clone.run("scripts/test", "test_client.py", **aws, **proxy)
+    done = clone.run("scripts/test", "test_client.py", KEYSTEAD_PROFILE="prod", **aws, **proxy)
     assert done.returncode == 0, done.stdout
 
 
