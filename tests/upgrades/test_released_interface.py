@@ -25,10 +25,14 @@ DISAGREEMENTS = {
     "Since 0.5.0, an eleventh column has the encryption context.": [
         Fact(
             Kind.CSV,
-            "audit export --since 1h --format csv $node",
+            step,
             "eventTime,eventName,result,principal,invokedBy,accessKeyId,sourceIPAddress,"
             "recipientAccountId,resources,eventID",
-        ),
+        )
+        for step in (
+            "audit export --since 1h --format csv $node",
+            "GET http://$console/export?format=csv",
+        )
     ],
 }
 EXCUSED = set().union(*DISAGREEMENTS.values())
@@ -63,7 +67,7 @@ def test_only_what_a_release_has_changed_is_excused(released, now):
 
 def test_every_step_has_worked_with_a_release(released):
     recorded = {fact.subject for facts in released.values() for fact in facts}
-    steps = {step.text for step in uses.steps() if not step.text.startswith("ln ")}
+    steps = {step.text for step in uses.steps() if step.status != "prepare"}
     assert steps <= recorded, "correct these steps, or run scripts/record-interface"
 
 
@@ -73,7 +77,7 @@ def test_the_output_of_every_released_command_is_recorded(kind, released):
     commands = {fact.subject for fact in released[LAST] if fact.detail in offers}
     steps = {f"keystead {fact.subject}" for fact in released[LAST] if fact.kind == kind}
     unused = {name for name in commands if not any(step.startswith(f"{name} ") for step in steps)}
-    assert unused <= uses.WITHOUT_OUTPUT.keys(), "add these commands to interface/steps.txt"
+    assert not unused, "add these commands to interface/steps.txt"
 
 
 HELP = """Usage: keystead [OPTIONS] --key <KEY> [FILE]
@@ -92,6 +96,9 @@ CLIENT = """pub use a::{One, Two};
 #[derive(Clone, Debug)]
 pub enum One {
     Token(String),
+}
+pub struct Pair {
+    pub left: i8,
 }
 impl One {
     pub fn new(size: u8) -> Self {
@@ -160,7 +167,15 @@ READERS = {
     "client": (
         sources.client_items,
         CLIENT,
-        [(", Two", ""), ("Clone, ", ""), ("String", "u8"), ("u8", "u16"), ("pub fn", "fn")],
+        [
+            (", Two", ""),
+            ("Clone, ", ""),
+            ("String", "u8"),
+            ("u8", "u16"),
+            ("pub fn", "fn"),
+            ("String),", "String),\n    File,"),
+            ("i8,", "i8,\n    right: i8,"),
+        ],
         [("Two", "Two, Three"), ("Debug", "Debug, Eq"), ("size", "length")],
     ),
 }

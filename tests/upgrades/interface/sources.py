@@ -71,7 +71,11 @@ def client_items(code):
         members = re.findall(r"^    (pub \w+:.*|pub [^{;]*)", body, re.M)
         if head.startswith("pub enum"):
             members = re.findall(r"^    (\w+ \{[^}]*\}|\w.*)", body, re.M)
-            members += [] if "non_exhaustive" in attributes else ["exhaustive"]
+        # A further variant breaks a caller's `match`, and a further field a caller's literal.
+        has_private_field = re.search(r"^    (pub\(\w+\) )?\w+:", body, re.M)
+        is_open = "non_exhaustive" in attributes or has_private_field
+        if head.startswith(("pub enum", "pub struct")) and members and not is_open:
+            members.append(f"exactly {len(members)} members")
         if head.startswith("pub mod"):
             members += re.findall(r"include_proto!\(.*\)", body)
         for traits in re.findall(r"derive\((.*)\)", attributes):
