@@ -108,3 +108,14 @@ def test_a_discarded_copy_that_claims_to_replace_production_is_not_restored(clus
         assert str(archive) in said.partition("Name one")[2]
         assert key in said and "--choose-this-state" not in said
     assert [one["KeyId"] for one in restore(original, archive).list_keys()["Keys"]] == [key]
+
+
+def test_an_accepted_loss_takes_a_successor_that_outlived_the_changes_of_the_old_site(cluster):
+    old, successor = cluster.nodes[0], spare_machine(cluster)
+    kms = restore(successor, cluster.place, "--replace-original")
+    new_key(old.client())
+    await_archived(old)
+    key = new_key(kms)
+    await_archived(successor)
+    restored = restore(lose_site(cluster), cluster.place, "--choose-this-state")
+    assert [one["KeyId"] for one in restored.list_keys()["Keys"]] == [key]

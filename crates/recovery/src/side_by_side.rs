@@ -86,22 +86,20 @@ impl Survey {
     }
 
     /// Returns the positions of the timelines that the operator's source has beside `best`, if the
-    /// operator must name one. With `is_accepted`, the operator has agreed to a loss. That suffices only
-    /// where the ends of the histories do not suggest that `best` is a discarded test.
+    /// operator must name one. With `is_accepted`, the operator has agreed to a loss. That suffices
+    /// unless the other timeline went on after `best` had ended, as production does after a test.
     pub fn named_alternatives(&self, best: usize, is_accepted: bool) -> Vec<usize> {
         let history = &self.histories[best];
         let mut found = self.contenders(&self.plan(best));
         found.retain(|position| {
             let other = &self.histories[*position];
             // A test restore by 0.5.0 claims to replace its original, so that claim proves nothing.
-            let is_evident = match history.succeeds(other) {
-                true => outlasts(history.view().clock(), other.view()),
-                false => !outlasts(other.view().clock(), history.view()),
-            };
-            let is_settled = is_accepted && is_evident;
+            let has_later_change = history.succeeds(other)
+                && identifying_tenure(other.view()).last_change_ms > history.view().clock().0;
+            let went_on = has_later_change || outlasts(other.view().clock(), history.view());
             other.is_named()
                 && other.view().incarnation() != history.view().incarnation()
-                && !is_settled
+                && (went_on || !is_accepted)
         });
         found
     }

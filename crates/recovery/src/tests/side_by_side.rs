@@ -184,8 +184,12 @@ fn a_claim_to_replace_an_original_that_went_on_demands_a_name() {
         assert!(demands_name(&[&idle_for(3, &original), &claimant], &[], is_accepted));
         assert!(!demands_name(&[&original], &[&claimant], is_accepted));
         assert!(!demands_name(&[&Cluster::new(), &claimant], &[], is_accepted));
-        let real_successor = idle_for(3, &claimant);
-        assert_eq!(demands_name(&[&original, &real_successor], &[], is_accepted), !is_accepted);
+        let successor = idle_for(1, &claimant);
+        for minutes in 0..3 {
+            let old_site = idle_for(minutes, &original);
+            assert_eq!(demands_name(&[&old_site, &successor], &[], is_accepted), !is_accepted);
+        }
+        assert!(demands_name(&[&idle_for(4, &original), &successor], &[], is_accepted));
     }
 }
 
