@@ -3,6 +3,10 @@
 use keystead_crypto::seal::newest_epoch;
 use keystead_state::proto::Tenure;
 use keystead_state::{LINEAGE_VERSION, Lineage, RESTORE_ORIGIN, RecordId, Revocation, View};
+use keystead_types::UnixMillis;
+
+/// The archives of two clusters that were lost together end within this time of each other.
+const SAME_END_MS: u64 = 2 * 60_000;
 
 pub(crate) fn continues(later: &View, earlier: &View) -> bool {
     if later.cluster_id() != earlier.cluster_id() || has_older_root_key(later, earlier) {
@@ -44,6 +48,11 @@ pub(crate) fn changed_beside(other: &View, child: &View) -> bool {
         && !continues(child, other)
 }
 
+/// Whether a cluster that ran until `end` went on after `other` had ended.
+pub(crate) fn outlasts(end: UnixMillis, other: &View) -> bool {
+    end > other.clock().plus(SAME_END_MS)
+}
+
 /// Returns the tenure of the restore that made `child`, if `parent` has every change before it.
 fn restore_from(parent: &View, child: &View) -> Option<Tenure> {
     let mut tenures = child.lineage().tenures().rev();
@@ -63,8 +72,10 @@ pub(crate) fn is_unchanged_restore(parent: &View, child: &View) -> bool {
         [only] => was_raised && only.first_change == only.last_change,
         _ => false,
     };
+    // An earlier state that has served in place of `parent` may lack its changes on purpose.
+    let may_undo_changes = outlasts(child.clock(), parent) && !continues(child, parent);
     // The restore itself may have added the keys of other histories.
-    is_unchanged && !contradicts(parent, child)
+    is_unchanged && !may_undo_changes && !contradicts(parent, child)
 }
 
 /// Whether `child` has this revocation only because the restore that made it has ended all sessions.

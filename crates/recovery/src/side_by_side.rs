@@ -7,14 +7,12 @@ use keystead_state::{IncarnationClaim, View};
 use keystead_types::{Incarnation, UnixMillis};
 
 use crate::caution::Caution;
-use crate::descent::{changed_beside, identifying_tenure};
+use crate::descent::{changed_beside, identifying_tenure, outlasts};
 use crate::history::History;
 use crate::plan::Plan;
 use crate::source::{Source, SourceKind};
 use crate::survey::Survey;
 
-/// The archives of two clusters that were lost together end within this time of each other.
-const SAME_END_MS: u64 = 2 * 60_000;
 /// A timeline has stopped if its archive ends so much earlier than another. This allows for clock skew.
 const LONG_SILENCE_MS: u64 = 15 * 60_000;
 
@@ -34,8 +32,8 @@ impl Survey {
     }
 
     /// Whether a restore of `chosen` need not ask `timeline`: it is a copy or was replaced, and its
-    /// archive ended long before `chosen` did.
-    pub fn is_long_gone(&self, timeline: Incarnation, chosen: &View) -> bool {
+    /// archive ended long before `chosen` did. The clock of `chosen` may be ahead, so `now` limits it.
+    pub fn is_long_gone(&self, timeline: Incarnation, chosen: &View, now: UnixMillis) -> bool {
         let ancestry = chosen.lineage().ancestry();
         let own = IncarnationClaim { incarnation: chosen.incarnation(), ancestry };
         let mut claims = self.relatives_of(chosen).map(History::claim);
@@ -43,7 +41,7 @@ impl Survey {
         let ends = self.archive_ends.iter().filter(|end| end.incarnation == timeline);
         let end = ends.map(|end| end.time).max();
         (is_copy || ancestry.replacement_of(timeline).is_some())
-            && end.is_some_and(|end| end.plus(LONG_SILENCE_MS) < chosen.clock())
+            && end.is_some_and(|end| end.plus(LONG_SILENCE_MS) < chosen.clock().min(now))
             && !self.has_running_original(chosen, &BTreeSet::from([timeline]))
     }
 
@@ -114,10 +112,6 @@ impl Survey {
                 && outlasts(source.time, chosen)
         })
     }
-}
-
-fn outlasts(end: UnixMillis, other: &View) -> bool {
-    end > other.clock().plus(SAME_END_MS)
 }
 
 fn contends_with(best: &History, other: &History) -> bool {

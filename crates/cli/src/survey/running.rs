@@ -34,14 +34,14 @@ impl Surveyed<'_> {
         // Members that have answered are known not to serve.
         let members = self.survey.nodes().filter(|(source, _)| source.kind == SourceKind::Member);
         let compared = BTreeSet::from_iter(members.map(|(source, _)| source.incarnation));
+        // The wait is in real time, so the clock that tests can move does not apply.
+        let now = keystead_aws_client::now();
         let calls = Vec::from_iter(self.roll_calls.iter().filter(|call| {
             let id = &call.folder.id;
             Some(id.cluster) == view.cluster_id()
                 && !compared.contains(&id.incarnation)
-                && !self.survey.is_long_gone(id.incarnation, view)
+                && !self.survey.is_long_gone(id.incarnation, view, now)
         }));
-        // The wait is in real time, so the clock that tests can move does not apply.
-        let now = keystead_aws_client::now();
         let waits = BTreeSet::from_iter(calls.iter().filter_map(|call| call.describe_wait(now)));
         if !waits.is_empty() {
             eprint_line(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{IncarnationCause, RaiseVersion, RevokeSessions, Tick};
 use keystead_state::{CLUSTER_VERSION, LINEAGE_VERSION};
+use keystead_types::UnixMillis;
 
 use super::cluster::{
     Cluster, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,
@@ -145,6 +146,14 @@ fn a_copy_without_changes_counts_if_the_archive_of_its_original_has_lost_its_end
 }
 
 #[test]
+fn a_copy_of_an_earlier_state_counts_if_it_outlasted_its_original() {
+    let earlier = Cluster::new();
+    let copy = idle_for(3, &restore(9, &[&earlier], &[&earlier]));
+    assert_eq!(count_contenders(&survey_of_archives(&[&copy, &earlier])), 0);
+    assert_eq!(count_contenders(&survey_of_archives(&[&copy, &earlier.add_account(3)])), 2);
+}
+
+#[test]
 fn a_choice_against_an_unreadable_copy_stands_but_gives_up_no_change() {
     let original = Cluster::new();
     let unused = restore(9, &[&original], &[&original]);
@@ -213,14 +222,17 @@ fn an_idle_original_that_outlasted_its_successor_is_noticed() {
 
 #[test]
 fn a_copy_that_ended_long_ago_is_not_asked_but_an_original_always_is() {
-    let is_long_gone = |other: &Cluster, chosen: &Cluster| {
+    let is_long_gone_at = |other: &Cluster, chosen: &Cluster, now: UnixMillis| {
         let mut survey = survey_of_archives(&[other, chosen]);
         survey.archive_ends.push(other.claim());
-        survey.is_long_gone(other.view.incarnation(), &chosen.view)
+        survey.is_long_gone(other.view.incarnation(), &chosen.view, now)
     };
+    let is_long_gone =
+        |other: &Cluster, chosen: &Cluster| is_long_gone_at(other, chosen, chosen.view.clock());
     let original = Cluster::new();
     let copy = restore(9, &[&original], &[&original]);
     assert!(is_long_gone(&copy, &idle_for(16, &original)));
+    assert!(!is_long_gone_at(&copy, &idle_for(16, &original), copy.view.clock()));
     assert!(!is_long_gone(&copy, &idle_for(3, &original)));
     assert!(!is_long_gone(&original, &idle_for(16, &copy)));
     assert!(!is_long_gone(&original, &idle_for(16, &original)));
