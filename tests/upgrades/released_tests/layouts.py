@@ -17,6 +17,10 @@ AUDITED_UPGRADES = [
     "test_audit.py::test_an_upgrade_keeps_every_record",
     "test_audit_coverage.py::test_an_upgrade_counts_the_earlier_uses_and_leaves_no_gap",
 ]
+DUAL_CONTROL_UPGRADES = [
+    "test_dual_control.py::test_a_certificate_from_a_former_member_admits_nobody",
+    "test_dual_control.py::test_it_stays_off_while_a_member_is_away_or_of_an_earlier_release",
+]
 
 
 class Layout:
@@ -104,7 +108,7 @@ class ProjectPerFolder(Layout):
             VERSION: [
                 "conformance/test_version.py",
                 *(f"cluster/test_{name}.py" for name in ("mixed", "upgrade", "versions")),
-                *(f"cluster/{test}" for test in AUDITED_UPGRADES),
+                *(f"cluster/{test}" for test in AUDITED_UPGRADES + DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["conformance/test_reference.py"],
         }

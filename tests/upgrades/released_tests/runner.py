@@ -24,6 +24,8 @@ VARIABLES = [
     # With another seed, other generated tests could fail than those that are listed.
     "KEYSTEAD_SEED=1",
     "AWS_EC2_METADATA_DISABLED=true",
+    # The test builds of the releases honoured SSLKEYLOGFILE without this variable.
+    "KEYSTEAD_TEST_TLS_KEYS=1",
 ]
 NOT_INHERITED = ("PYTEST_", "KEYSTEAD_STRICT_TESTS")
 

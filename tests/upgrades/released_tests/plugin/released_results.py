@@ -3,6 +3,7 @@
 It has a folder of its own, so that the release's tests can import nothing else of this checkout."""
 
 import json
+import tarfile
 
 import pytest
 
@@ -13,6 +14,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Writer(config.option.results))
+    if not hasattr(tarfile, "data_filter"):
+        # Debian 12's Python lacks this argument, with which a test unpacks one of our own archives.
+        extract = tarfile.TarFile.extractall
+        pytest.MonkeyPatch().setattr(
+            tarfile.TarFile,
+            "extractall",
+            lambda *arguments, filter=None, **options: extract(*arguments, **options),
+        )
 
 
 class Writer:
