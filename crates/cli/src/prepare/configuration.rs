@@ -79,6 +79,11 @@ fn audit_section(kit: &Kit) -> String {
     text
 }
 
+/// Returns the line that turns a setting on, or nothing unless the cluster maintains itself.
+fn self_maintenance(kit: &Kit, setting: &str) -> String {
+    if kit.is_self_maintaining { format!("{setting} = true\n") } else { String::new() }
+}
+
 fn store(kit: &Kit) -> String {
     let region = kit.buckets.region.as_ref().unwrap_or(&kit.region);
     let mut text = format!("s3_region = {}\n", quoted(region));

@@ -63,6 +63,10 @@ pub struct Kit {
     #[serde(default)]
     pub history: KitHistory,
     seal_generated_ms: Option<u64>,
+    /// Whether the folders turn on the settings with which a cluster maintains itself. This is
+    /// false in a kit that began with 0.5.0, and for a drill.
+    #[serde(default)]
+    pub is_self_maintaining: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -106,6 +110,7 @@ impl Kit {
             operator_ca: Authority::generate("operator")?,
             history: KitHistory::default(),
             seal_generated_ms: None,
+            is_self_maintaining: true,
             member: MemberSecrets {
                 seal_file: random_secret(&STANDARD)?,
                 join_secret: random_secret(&URL_SAFE_NO_PAD)?,
@@ -269,6 +274,7 @@ impl Kit {
         self.history = KitHistory::default();
         self.machines = vec![host.clone()];
         self.load_balancer = None;
+        self.is_self_maintaining = false;
         self.buckets.audit = None;
         self.certificates = Certificates::Issued(Authority::generate("drill")?);
         self.operator_ca = Authority::generate("drill operator")?;

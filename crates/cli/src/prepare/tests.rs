@@ -238,6 +238,7 @@ fn a_drill_knows_neither_the_members_nor_a_bucket_to_write_to() {
     let drill = laptop.run(&line, &[PASSPHRASE, "AKIAAAAAAAAAAAAAAAAA", "secret"]).unwrap();
     assert!(laptop.read("drill/admin/aws-config").contains("AKIAAAAAAAAAAAAAAAAA"));
     assert_ne!(drill.ca(), real.ca());
+    assert!(real.is_self_maintaining && !drill.is_self_maintaining);
     assert!(matches!(laptop.open("drill/machines/d.example").secrets.role, Role::Drill { .. }));
     let config = Config::load(&laptop.path("drill/machines/d.example/keystead.toml")).unwrap();
     assert!(config.cluster.seeds.is_empty() && config.backups.is_none());
@@ -329,6 +330,7 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
     let kit: Kit = decrypt(&laptop, "prod/recovery-kit.txt");
     let seal_file = fs::read(laptop.path("seal.key")).unwrap();
     assert_eq!(STANDARD.decode(&kit.member.seal_file.0).unwrap(), seal_file);
+    assert!(!kit.is_self_maintaining);
 
     let machine: MachineSecrets = decrypt(&laptop, "prod/machines/localhost/secrets.enc");
     let Role::Member(member) = &machine.role else { panic!("not a member") };
