@@ -9,6 +9,7 @@ mod expiry;
 mod explain;
 mod front;
 mod gauges;
+mod health;
 mod monitoring_port;
 mod readiness;
 mod rehearsal;

@@ -1,0 +1,107 @@
+//! A condition that holds now, with its facts and its next step.
+
+use keystead_types::UnixMillis;
+use serde::{Deserialize, Serialize};
+
+use crate::condition::Severity;
+use crate::list::Condition;
+
+/// Whatever expires is announced at least this long before: a month, and a few days to read it.
+pub const NOTICE_MS: u64 = 35 * UnixMillis::DAY_MS;
+
+/// A finding is critical when its deadline is this near.
+const URGENT_MS: u64 = 7 * UnixMillis::DAY_MS;
+
+/// Members of different releases exchange findings, so a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Finding {
+    /// The condition's name. A newer member may report one that this program does not know.
+    pub condition: String,
+    pub severity: Severity,
+    /// The member that has the condition; `None` if it is about the cluster.
+    pub member: Option<String>,
+    /// The file, key or place. It tells findings of one condition apart, and must not change while
+    /// the condition lasts.
+    pub subject: Option<String>,
+    pub cause: String,
+    /// When the harm begins, as in RFC 3339.
+    pub deadline: Option<String>,
+    pub next: String,
+    /// The commands that take the next step, in their order. There are none if a person must decide.
+    pub commands: Vec<Command>,
+    /// The page of the manual.
+    pub page: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Command {
+    /// A line for the shell, without placeholders.
+    pub run: String,
+    pub on: Place,
+}
+
+/// Where a command is run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Place {
+    /// Wherever an operator reaches the admin API of any member.
+    Operator,
+    /// On the machine of the finding's member.
+    Member,
+    /// On each machine, one after the other.
+    EachMember,
+    /// In the folder that has the recovery kit.
+    Kit,
+}
+
+impl Finding {
+    /// `cause` and `next` are whole sentences: the facts, and what a person does about them.
+    pub fn new(condition: Condition, cause: impl Into<String>, next: impl Into<String>) -> Self {
+        Self {
+            condition: condition.name().to_owned(),
+            severity: condition.severity(),
+            member: None,
+            subject: None,
+            cause: cause.into(),
+            deadline: None,
+            next: next.into(),
+            commands: Vec::new(),
+            page: condition.page().to_owned(),
+        }
+    }
+
+    #[must_use]
+    pub fn with_subject(self, subject: impl Into<String>) -> Self {
+        Self { subject: Some(subject.into()), ..self }
+    }
+
+    /// Names the member that has the condition, if that is not the one that has found it.
+    #[must_use]
+    pub fn with_member(self, member: impl Into<String>) -> Self {
+        Self { member: Some(member.into()), ..self }
+    }
+
+    #[must_use]
+    pub fn with_severity(self, severity: Severity) -> Self {
+        Self { severity, ..self }
+    }
+
+    /// Sets when the harm begins. From a week before that, the finding is critical.
+    #[must_use]
+    pub fn with_deadline(self, deadline: UnixMillis, now: UnixMillis) -> Self {
+        let is_urgent = deadline <= now.plus(URGENT_MS);
+        let severity = if is_urgent { Severity::Critical } else { self.severity };
+        Self { deadline: Some(deadline.to_string()), severity, ..self }
+    }
+
+    #[must_use]
+    pub fn with_command(mut self, on: Place, run: impl Into<String>) -> Self {
+        self.commands.push(Command { run: run.into(), on });
+        self
+    }
+
+    pub fn is(&self, condition: Condition) -> bool {
+        self.condition == condition.name()
+    }
+}

@@ -1,0 +1,26 @@
+//! What a probe may look at.
+
+use keystead_state::View;
+use keystead_types::UnixMillis;
+
+use crate::readiness::Readiness;
+use crate::served_region::ServedRegion;
+
+/// A node that has started. It may lack a quorum.
+pub(crate) struct Facts<'a> {
+    pub readiness: &'a Readiness,
+    pub served: &'a ServedRegion,
+    /// This node's state, without a read barrier.
+    pub view: &'a View,
+    /// Raft's status of this node.
+    pub status: &'a keystead_raft::Status,
+    /// This machine's wall clock.
+    pub now: UnixMillis,
+}
+
+impl Facts<'_> {
+    /// False for a development node and for a drill.
+    pub fn is_production(&self) -> bool {
+        self.served.server.settings.development.is_none() && !self.view.lineage().is_drill()
+    }
+}

@@ -1,0 +1,45 @@
+//! The probes. Each returns the conditions of one feature that hold now.
+//!
+//! They run every few seconds and for each question, so they must be cheap, and ask no other member.
+//! The caller adds this member's name, and drops the advice of development nodes and drills.
+
+mod certificates;
+
+use keystead_health::Finding;
+use keystead_types::UnixMillis;
+
+use super::facts::Facts;
+use crate::readiness::Readiness;
+
+/// Runs the probes that also work while the node is sealed or starts. They must not block.
+pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding> {
+    certificates::of_process(readiness, now)
+}
+
+/// Runs the probes that read only memory. They must not block, not even while a disk hangs.
+pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
+    let mut found = Vec::new();
+    // Whether the node serves, and what a disaster would lose.
+
+    // Members that heal, and disks that hang.
+
+    // The setup that members share.
+
+    // Certificates.
+
+    // The audit trail.
+
+    found
+}
+
+/// Runs the probes that read a disk, on a thread that may block. Meanwhile their last result counts.
+pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
+    let mut found = Vec::new();
+    // Volumes and backups.
+
+    // Data that was set aside.
+
+    // The space of the audit trail.
+
+    found
+}
