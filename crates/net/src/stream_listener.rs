@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -43,10 +45,20 @@ impl Connection {
         self.slot.mark_known();
     }
 
-    /// Returns a future that resolves when the listener stops.
+    /// Returns a future that resolves when the listener stops, or closes its port.
     pub fn stopping(&self) -> impl Future<Output = ()> + use<> {
         self.drain.begun()
     }
+}
+
+/// What a listener does with connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PortState {
+    Open,
+    /// New connections wait for their handshake until the port opens or closes. Open ones stay.
+    Waiting,
+    /// New connections are refused, and open ones end after their current request.
+    Closed,
 }
 
 pub struct StreamListener {
@@ -77,18 +89,49 @@ impl StreamListener {
     pub async fn serve<S: StreamService>(
         self,
         service: Arc<S>,
+        stop: BoxFuture<'_, ()>,
+        grace: Duration,
+    ) {
+        let always_open = futures::stream::iter([PortState::Open]).boxed();
+        self.serve_in_states(always_open, service, stop, grace).await;
+    }
+
+    /// Like [`Self::serve`], for a port that follows `states`. It waits for the first of them.
+    /// If the port cannot be opened again, each further [`PortState::Open`] is another attempt.
+    pub async fn serve_in_states<S: StreamService>(
+        self,
+        mut states: BoxStream<'static, PortState>,
+        service: Arc<S>,
         mut stop: BoxFuture<'_, ()>,
         grace: Duration,
     ) {
         let _watching = AbortOnDropHandle::new(tokio::spawn(self.tls.watch()));
         let acceptor = TlsAcceptor::from(self.tls.server_config());
         let slots = Slots::new(self.address, S::MAX_CONNECTIONS, STRANGER_SLOTS);
-        let connections = OpenConnections::default();
+        let mut connections = OpenConnections::default();
+        let (mut listener, mut state) = (Some(self.listener), PortState::Waiting);
+        let mut has_more_states = true;
         loop {
+            let open = listener.as_ref().filter(|_| state == PortState::Open);
             let accepted = tokio::select! {
                 biased;
                 () = &mut stop => break,
-                accepted = accept(&self.listener, &slots) => accepted,
+                next = states.next(), if has_more_states => {
+                    match next {
+                        None => has_more_states = false,
+                        Some(PortState::Closed) => {
+                            listener = None;
+                            connections.drain_present();
+                        }
+                        Some(PortState::Open) if listener.is_none() => {
+                            listener = reopen(self.address, state != PortState::Open).await;
+                        }
+                        Some(_) => {}
+                    }
+                    state = next.unwrap_or(state);
+                    continue;
+                }
+                accepted = accept_if_open(open, &slots) => accepted,
             };
             let Some((stream, peer)) = accepted else { continue };
             let slot = Arc::new(slots.take(peer.ip().to_canonical()));
@@ -114,11 +157,29 @@ impl StreamListener {
                 }
             });
         }
-        drop(self.listener);
+        drop(listener);
         if timeout(grace, connections.drain()).await.is_err() {
             tracing::warn!("some requests were aborted at the end of shutdown_grace");
         }
     }
+}
+
+async fn accept_if_open(
+    listener: Option<&TcpListener>,
+    slots: &Slots,
+) -> Option<(TcpStream, SocketAddr)> {
+    match listener {
+        Some(listener) => accept(listener, slots).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn reopen(address: SocketAddr, is_first_attempt: bool) -> Option<TcpListener> {
+    let bound = TcpListener::bind(address).await;
+    if is_first_attempt && let Err(error) = &bound {
+        tracing::error!(%error, %address, "cannot open a port again");
+    }
+    bound.ok()
 }
 
 /// Returns `None` if the client sends nothing, as the health checks of load balancers do.

@@ -18,6 +18,7 @@ use keystead_raft::peer::PeerListener;
 use keystead_server::admin::AdminListener;
 use keystead_server::{
     Frontend, FrontendOptions, KmipService, NodeCertificates, Readiness, StartStep,
+    kmip_port_states,
 };
 use keystead_telemetry::Exporters;
 use tokio::signal::unix::Signal;
@@ -177,6 +178,7 @@ async fn serve_all(
     signals: ShutdownSignals,
 ) -> Result<()> {
     let front = running.front.clone();
+    let kmip_states = kmip_port_states(running.readiness.clone());
     let (_, running) = watch::channel(Arc::new(running));
     let stopping = CancellationToken::new();
     let regions = async {
@@ -187,7 +189,8 @@ async fn serve_all(
     let kmip = async {
         let Some((listener, settings)) = kmip.zip(config.kmip.as_ref()) else { return };
         let service = Arc::new(KmipService::new(settings.account, move || own_front.clone()));
-        listener.serve(service, Box::pin(stopping.cancelled()), config.shutdown_grace).await;
+        let stop = Box::pin(stopping.cancelled());
+        listener.serve_in_states(kmip_states, service, stop, config.shutdown_grace).await;
     };
     let operators = async {
         stopping.cancelled().await;

@@ -10,6 +10,7 @@ mod explain;
 mod front;
 mod gauges;
 mod health;
+mod kmip_port;
 mod monitoring_port;
 mod readiness;
 mod rehearsal;
@@ -22,6 +23,7 @@ pub use explain::{ReinterpretedStatement, reinterpreted_statements};
 pub use front::{
     Frontend, FrontendOptions, KmipService, RegionSource, StartStep, is_from_web_page,
 };
+pub use kmip_port::kmip_port_states;
 pub use monitoring_port::MonitoringPort;
 pub use readiness::Readiness;
 pub use served_region::{RegionOptions, ServedRegion};

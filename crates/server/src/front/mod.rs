@@ -157,42 +157,38 @@ impl Service for Frontend {
         let route = Route::for_request(&request, self.options.transit.is_some());
         let deadline = (route == Route::Grpc).then(|| grpc::parse_timeout(request.headers()));
         let is_standard = route == Route::Grpc && grpc_standard::is_standard_service(&request);
-        let answering: ResponseFuture = if is_standard
-            && !self.is_blocked_browser_request(request.headers())
-        {
-            Box::pin(async move { self.grpc.serve(request).await })
-        } else {
-            Box::pin(async move {
-                // Read the body before waiting for a permit or for the scheduler. Otherwise the
-                // connection's buffers would fill up while the request waits.
-                let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT).await;
-                let permit = info.request_permits.clone().acquire_owned().await;
-                let (detached, is_known) =
-                    (self.detached_requests.clone(), request.body().has_known_caller);
-                let request = HttpRequest::new(request, body.map_err(body_error));
-                let answering = async move {
-                    let _permit = permit;
-                    let is_large = request.received.body.len() > LARGE_BODY_BYTES;
-                    let (by, answering) =
-                        (&info.throttle_connection, pin!(self.serve(route, request, &info)));
-                    let mut response = match is_large {
-                        true => Box::pin(self.scheduler.run_large(by, answering)).await,
-                        false => self.scheduler.run(by, answering).await,
+        let answering: ResponseFuture =
+            if is_standard && !self.is_blocked_browser_request(request.headers()) {
+                Box::pin(async move { self.grpc.serve(request).await })
+            } else {
+                Box::pin(async move {
+                    // Read the body before waiting for a permit or for the scheduler. Otherwise the
+                    // connection's buffers would fill up while the request waits.
+                    let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT).await;
+                    let permit = info.request_permits.clone().acquire_owned().await;
+                    let (detached, is_known) =
+                        (self.detached_requests.clone(), request.body().has_known_caller);
+                    let request = HttpRequest::new(request, body.map_err(body_error));
+                    let answering = async move {
+                        let _permit = permit;
+                        let is_large = request.received.body.len() > LARGE_BODY_BYTES;
+                        let (by, answering) =
+                            (&info.throttle_connection, pin!(self.serve(route, request, &info)));
+                        let mut response = match is_large {
+                            true => Box::pin(self.scheduler.run_large(by, answering)).await,
+                            false => self.scheduler.run(by, answering).await,
+                        };
+                        if !is_known && info.throttle_connection.has_account() {
+                            response.extensions_mut().insert(KnownCaller);
+                        }
+                        if self.should_client_reconnect(response.status()) {
+                            response.extensions_mut().insert(CloseConnection);
+                        }
+                        response
                     };
-                    if !is_known && info.throttle_connection.has_account() {
-                        response.extensions_mut().insert(KnownCaller);
-                    }
-                    // If this node is out of service, make the client reconnect. Load balancers
-                    // route only new connections away from an unhealthy node.
-                    if self.regions().iter().any(|region| region.server.node().is_out_of_service())
-                    {
-                        response.extensions_mut().insert(CloseConnection);
-                    }
-                    response
-                };
-                RunToCompletion::new(answering, detached).await
-            })
-        };
+                    RunToCompletion::new(answering, detached).await
+                })
+            };
         let Some(deadline) = deadline.flatten() else { return answering };
         Box::pin(async move {
             let answer = tokio::time::timeout(deadline, answering).await;
@@ -202,6 +198,14 @@ impl Service for Frontend {
 }
 
 impl Frontend {
+    /// Load balancers route only new connections away from a node that cannot serve.
+    fn should_client_reconnect(&self, status: StatusCode) -> bool {
+        self.regions().iter().any(|region| {
+            let node = region.server.node();
+            node.is_out_of_service() || (status.is_server_error() && node.lacks_quorum())
+        })
+    }
+
     fn is_blocked_browser_request(&self, headers: &HeaderMap) -> bool {
         self.options.reject_browsers && browser::may_be_from_web_page(headers)
     }
