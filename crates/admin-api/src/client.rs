@@ -1,5 +1,8 @@
 //! A client of the admin API, for the command line.
 
+mod failover;
+
+use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,6 +24,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
+pub use self::failover::Chosen;
 use crate::first_byte::FirstByteNotifier;
 use crate::proto;
 use crate::proto::operators_client::OperatorsClient;
@@ -75,6 +79,14 @@ pub enum AdminClientError {
         certificate: check admin.client_ca in its configuration"
     )]
     CertificateRejected { address: String, cause: io::Error },
+    /// The text has the failure of each machine.
+    #[error(
+        "no machine of the profile answers: {0}. To ask another machine, add --address HOST:9473"
+    )]
+    NoMachine(String),
+    /// The connection had ended before the call, which therefore had no effect.
+    #[error("the connection to the node has ended, so the request was not sent")]
+    NotSent,
     /// The connection failed before the response arrived.
     #[error("the node did not answer: {0}")]
     NoAnswer(String),
@@ -156,6 +168,8 @@ pub struct AdminClient {
     inner: proto::admin_client::AdminClient<Channel>,
     root_of_trust: RootOfTrustClient<Channel>,
     operators: OperatorsClient<Channel>,
+    /// The nodes that may answer a read if this one fails. Empty if the user has chosen the node.
+    substitutes: Vec<RemoteNode>,
 }
 
 impl AdminClient {
@@ -197,7 +211,7 @@ impl AdminClient {
         let connector = service_fn(move |_| {
             // Never reconnect: after a disconnect, a different node might respond.
             let stream = stream.take().map(TokioIo::new);
-            async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
+            async move { stream.ok_or(AdminClientError::NotSent) }
         });
         // The URL is used only for the `:authority` header.
         let endpoint = Endpoint::from_static("http://admin").timeout(RESPONSE_TIMEOUT);
@@ -209,7 +223,12 @@ impl AdminClient {
         let inner = proto::admin_client::AdminClient::new(channel.clone())
             .max_decoding_message_size(MAX_RESPONSE_BYTES);
         let operators = OperatorsClient::new(channel.clone());
-        Ok(Self { inner, root_of_trust: RootOfTrustClient::new(channel), operators })
+        Ok(Self {
+            inner,
+            root_of_trust: RootOfTrustClient::new(channel),
+            operators,
+            substitutes: Vec::new(),
+        })
     }
 
     /// Returns the client of the `Admin` service. Convert its results with [`IntoMessage`].
@@ -250,6 +269,13 @@ impl<T> IntoMessage<T> for Result<tonic::Response<T>, tonic::Status> {
 }
 
 fn status_to_error(status: &tonic::Status) -> AdminClientError {
+    let mut source = status.source();
+    while let Some(cause) = source {
+        if matches!(cause.downcast_ref(), Some(AdminClientError::NotSent)) {
+            return AdminClientError::NotSent;
+        }
+        source = cause.source();
+    }
     // A status that the node sent has no error source. So a source means the connection failed.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),

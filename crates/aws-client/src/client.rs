@@ -12,6 +12,7 @@ use keystead_types::{ChangeOutcome, UnixMillis};
 use serde_json::Value;
 
 use crate::credentials::Credentials;
+use crate::failover;
 use crate::signing_region::SigningRegion;
 use crate::sts;
 use crate::transport::{
@@ -45,6 +46,8 @@ pub(crate) fn mark_unfinished(operation: &'static str, error: anyhow::Error) -> 
 #[derive(Clone)]
 pub struct Client {
     endpoint: Uri,
+    /// Whether the profile has named the endpoint, so that its other machines may stand in.
+    pub(crate) is_from_profile: bool,
     region: SigningRegion,
     credentials: Credentials,
 }
@@ -59,7 +62,31 @@ impl Client {
         region: SigningRegion,
         credentials: Credentials,
     ) -> Self {
-        Self { endpoint, region, credentials }
+        Self { endpoint, is_from_profile: false, region, credentials }
+    }
+
+    pub(crate) fn with_failover(self, is_from_profile: bool) -> Self {
+        Self { is_from_profile, ..self }
+    }
+
+    /// Returns a client that calls only `endpoint`.
+    fn at(&self, endpoint: Uri) -> Self {
+        Self::in_region(endpoint, self.region.clone(), self.credentials.clone())
+    }
+
+    /// Makes the next call go to a machine that serves, with a call that needs no permission.
+    pub(crate) async fn find_serving_machine(&self) {
+        if self.is_from_profile && failover::is_choice_open() {
+            // If no machine serves, the next call reports that.
+            let _ = self.account().await;
+        }
+    }
+
+    /// Returns a client that is bound to a machine that serves, for a caller with its own connections.
+    pub async fn at_serving_machine(&self) -> Self {
+        self.find_serving_machine().await;
+        let last = failover::last_answer().filter(|_| self.is_from_profile);
+        self.at(last.map_or_else(|| self.endpoint.clone(), |(url, _)| url))
     }
 
     /// Returns the Region. That of a profile is certain only after the first successful call.
@@ -100,6 +127,20 @@ impl Client {
     }
 
     pub async fn call_with_header(
+        &self,
+        service: &str,
+        target: &str,
+        input: &Value,
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
+        let call_at = |url: Uri| async move {
+            let client = self.at(url);
+            client.send_json(service, target, input, header).await
+        };
+        failover::call(&self.endpoint, self.is_from_profile, target, call_at).await
+    }
+
+    async fn send_json(
         &self,
         service: &str,
         target: &str,
@@ -213,10 +254,18 @@ impl Client {
     ) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", version)];
         let body = &encode_form(common.into_iter().chain(fields.iter().copied()));
+        let call_at = |url: Uri| async move {
+            let client = self.at(url);
+            client.send_form(service, body).await
+        };
+        failover::call(&self.endpoint, self.is_from_profile, action, call_at).await
+    }
+
+    async fn send_form(&self, service: &str, body: &str) -> Result<Response<Bytes>> {
         let call_in = |region| async move {
             let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
             let request =
-                self.signed_request(region, service, &content, body.clone().into_bytes())?;
+                self.signed_request(region, service, &content, body.as_bytes().to_vec())?;
             sts::call_sts(&self.endpoint, request).await
         };
         self.region.call(call_in).await

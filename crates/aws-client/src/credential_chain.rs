@@ -34,14 +34,15 @@ impl Client {
 
     /// Like [`Self::from_environment`], for an endpoint that was found before.
     pub async fn from_environment_at(endpoint: &KmsEndpoint) -> Result<Self> {
-        let region = SigningRegion::from_environment(endpoint.origin == Origin::Profile)?;
+        let is_from_profile = endpoint.origin == Origin::Profile;
+        let region = SigningRegion::from_environment(is_from_profile)?;
         let endpoint = endpoint.url.clone();
         // `--profile` comes before the credentials of the variables, and `AWS_PROFILE` after them.
         let use_variables = settings::profile_option().is_none();
         if use_variables && let Some(credentials) = Credentials::from_variables()? {
             return Ok(Self::in_region(endpoint, region, credentials));
         }
-        let sts = Sts::OfEnvironment { kms: endpoint.clone() };
+        let sts = Sts::OfEnvironment { kms: endpoint.clone(), is_from_profile };
         let chain = CredentialChain { files: settings::shared_files()?, sts, region: &region };
         let name = settings::profile_name();
         let credentials = match Box::pin(chain.find(&name, use_variables)).await {
@@ -54,7 +55,14 @@ impl Client {
             }
             found => found?,
         };
-        Ok(Self::in_region(endpoint, region, credentials))
+        Ok(Self::in_region(endpoint, region, credentials).with_failover(is_from_profile))
+    }
+
+    /// Returns a client like this one, with the credentials that the environment has now.
+    pub async fn with_reloaded_credentials(&self) -> Result<Self> {
+        let origin = if self.is_from_profile { Origin::Profile } else { Origin::Given };
+        let endpoint = KmsEndpoint { url: self.endpoint().clone(), origin };
+        Ok(Self::from_environment_at(&endpoint).await?.with_region(Some(self.region())))
     }
 
     /// Creates a client with the credentials of a profile, whatever the environment says.
@@ -78,6 +86,7 @@ enum Sts {
     /// It is looked up only for a role, so that its outage does not stop the users of access keys.
     OfEnvironment {
         kms: Uri,
+        is_from_profile: bool,
     },
     /// AWS's STS is never called.
     OfAws,
@@ -161,7 +170,14 @@ impl CredentialChain<'_> {
         {
             report_mistake(name, profile.mistake_in(&[Setting::RoleSessionName]))?;
             let (endpoint, session_name) = (self.sts().await?, setting(Setting::RoleSessionName));
-            let role = RoleToAssume { role_arn, endpoint, session_name, duration_seconds: None };
+            let is_from_profile = self.is_kms_of_profile(&endpoint);
+            let role = RoleToAssume {
+                role_arn,
+                endpoint,
+                is_from_profile,
+                session_name,
+                duration_seconds: None,
+            };
             let found = match role.assume_with_token_file(Path::new(&file)).await {
                 Err(error) if !Path::new(&file).exists() => bail!(NoSource(format!("{error:#}"))),
                 found => found?,
@@ -195,7 +211,10 @@ impl CredentialChain<'_> {
     }
 
     async fn assume_role(&self, source: Credentials, role: &Section) -> Result<Credentials> {
-        let client = Client::in_region(self.sts().await?, self.region.clone(), source);
+        let endpoint = self.sts().await?;
+        let is_from_profile = self.is_kms_of_profile(&endpoint);
+        let client =
+            Client::in_region(endpoint, self.region.clone(), source).with_failover(is_from_profile);
         ensure!(
             !role.has(Setting::MfaSerial),
             NoSource("it has mfa_serial, and Keystead has no MFA".into())
@@ -212,10 +231,14 @@ impl CredentialChain<'_> {
         Credentials::from_json(&sts::parse_credentials(client.endpoint(), &response)?)
     }
 
+    fn is_kms_of_profile(&self, endpoint: &Uri) -> bool {
+        matches!(&self.sts, Sts::OfEnvironment { kms, is_from_profile: true } if kms == endpoint)
+    }
+
     async fn sts(&self) -> Result<Uri> {
         match &self.sts {
             Sts::At(endpoint) => Ok(endpoint.clone()),
-            Sts::OfEnvironment { kms } => {
+            Sts::OfEnvironment { kms, .. } => {
                 Ok(endpoints::of_separate_sts().await?.unwrap_or_else(|| kms.clone()))
             }
             Sts::OfAws => bail!("keystead assumes no role at AWS; {EXPORT_ADVICE}"),

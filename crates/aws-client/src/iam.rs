@@ -24,6 +24,8 @@ impl Client {
 
     /// Like [`Self::change`], for IAM.
     pub async fn change_iam(&self, action: &'static str, fields: &[(&str, &str)]) -> Result<Value> {
+        // IAM's errors state no outcome, so a change could not move on from a node without a quorum.
+        self.find_serving_machine().await;
         self.call_iam(action, fields).await.map_err(|error| mark_unfinished(action, error))
     }
 

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
 
+use crate::failover;
 use crate::transport::{NoAnswer, ServiceError, encode_form, plain_reason, send};
 use crate::warning::warn;
 
@@ -22,6 +23,8 @@ pub const DEFAULT_SESSION_NAME: &str = "keystead";
 pub struct RoleToAssume {
     pub role_arn: String,
     pub endpoint: Uri,
+    /// Whether this is the profile's endpoint of KMS, so that its other machines may stand in.
+    pub is_from_profile: bool,
     pub session_name: Option<String>,
     pub duration_seconds: Option<u32>,
 }
@@ -41,10 +44,14 @@ impl RoleToAssume {
     /// Calls AssumeRoleWithWebIdentity. Returns credentials in the format of `credential_process`.
     pub async fn assume(&self, token: &str) -> Result<Value> {
         let endpoint = &self.endpoint;
-        let request = Request::post("/")
-            .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
-            .body(Full::new(Bytes::from(self.encode_form(token))))?;
-        let response = call_sts(endpoint, request).await?;
+        let call_at = |url: Uri| async move {
+            let request = Request::post("/")
+                .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
+                .body(Full::new(Bytes::from(self.encode_form(token))))?;
+            call_sts(&url, request).await
+        };
+        let action = "AssumeRoleWithWebIdentity";
+        let response = failover::call(endpoint, self.is_from_profile, action, call_at).await?;
         let session = element_text(&String::from_utf8_lossy(response.body()), "Arn");
         if let Some((asked, session)) = self.session_name.as_deref().zip(session)
             && session.rsplit('/').next() != Some(asked)

@@ -18,6 +18,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
+use crate::machines;
 use crate::profile_folder;
 use crate::profile_setting::Setting;
 use crate::settings;
@@ -111,15 +112,32 @@ pub(crate) async fn send_within(
     *request.uri_mut() = url.try_into()?;
     // Set `Host` here: hyper would leave out a default port, but the signature may include it.
     request.headers_mut().insert(header::HOST, authority.as_str().parse()?);
+    let connection = client::capture_connection(&mut request);
     let sending = async {
         let response = client::send_once(tls, request).await?;
         let response = client::read_body(response, MAX_RESPONSE_BYTES).await;
         response.map_err(|why| RequestError::Response(format!("the answer cannot be read: {why}")))
     };
     let Ok(response) = tokio::time::timeout(timeout, sending).await else {
+        if connection.connection_metadata().is_none() {
+            return Err(connect_timed_out(endpoint, timeout));
+        }
         return Err(NoAnswer(format!("no answer from {endpoint} within {timeout:?}")).into());
     };
     response.map_err(|error| explain_error(endpoint, error))
+}
+
+/// Opens a connection, with its TLS handshake, and sends nothing.
+pub(crate) async fn try_connection(endpoint: Uri) -> Result<()> {
+    let connecting = client::connect(tls_config(&endpoint)?, endpoint.clone());
+    match tokio::time::timeout(TIMEOUT, connecting).await {
+        Ok(connected) => connected.map(drop).map_err(|error| explain_error(&endpoint, error)),
+        Err(_) => Err(connect_timed_out(&endpoint, TIMEOUT)),
+    }
+}
+
+fn connect_timed_out(endpoint: &Uri, timeout: Duration) -> anyhow::Error {
+    explain_error(endpoint, RequestError::Connect(format!("no answer within {timeout:?}")))
 }
 
 /// Adds the endpoint and a hint to the cause of a failure.
@@ -212,7 +230,8 @@ fn is_ca_bundle_binding() -> bool {
 pub(crate) fn is_endpoint_of_profile(endpoint: &Uri) -> Result<bool> {
     let urls = [settings::endpoint_of_profile("kms")?, settings::endpoint_of_profile("sts")?];
     let mut own = urls.iter().flatten().filter_map(|url| settings::parse_endpoint(url).ok());
-    Ok(own.any(|own| own.authority() == endpoint.authority()))
+    Ok(own.any(|own| own.authority() == endpoint.authority())
+        || machines::endpoints()?.contains(endpoint))
 }
 
 /// Returns the file of CAs that this process trusts, if one is named and exists.
@@ -256,6 +275,18 @@ mod tests {
         assert_eq!(plain_reason(502, b"Bad gateway"), None);
         for body in [&b""[..], b"<html>", b"two\nlines", b"\x1b[2J", &[b'a'; 101]] {
             assert_eq!(plain_reason(400, body), None);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_timeout_leaves_the_outcome_open_only_after_connecting() {
+        // The kernel accepts the connections, but nobody answers a handshake or a request.
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        for (scheme, is_sent) in [("https", false), ("http", true)] {
+            let url: Uri = format!("{scheme}://{}", silent.local_addr().unwrap()).parse().unwrap();
+            let request = Request::post("/").body(Full::default()).unwrap();
+            let error = send_within(Duration::from_secs(2), &url, request).await.unwrap_err();
+            assert_eq!(may_be_done(&error), is_sent, "{error:#}");
         }
     }
 

@@ -59,14 +59,31 @@ fn options_that_address_needs() -> &'static [&'static str] {
     if has_option || profile_folder::current().is_some() { &[] } else { &["ca", "cert", "key"] }
 }
 
+/// What a command is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Cluster,
+    Node,
+}
+
 impl NodeArguments {
+    /// Connects for a command about the cluster, which any machine of a profile may answer.
     pub async fn connect(&self) -> Result<AdminClient> {
+        self.connect_for(Subject::Cluster).await
+    }
+
+    /// Connects for a command that shows or uses one node's own state, files or clock.
+    pub async fn connect_to_one_node(&self) -> Result<AdminClient> {
+        self.connect_for(Subject::Node).await
+    }
+
+    async fn connect_for(&self, subject: Subject) -> Result<AdminClient> {
         if let Some(node) = self.remote_node() {
             return Ok(AdminClient::connect_remote(&node).await?);
         }
         let is_local = self.data_dir.is_some() || self.config.is_some();
         if !is_local && let Some(folder) = self.profile_folder()? {
-            return self.connect_by_profile(&folder).await;
+            return self.connect_by_profile(&folder, subject).await;
         }
         ensure!(
             self.address.is_none(),
@@ -107,7 +124,7 @@ impl NodeArguments {
         Ok(Some(folder))
     }
 
-    async fn connect_by_profile(&self, folder: &Path) -> Result<AdminClient> {
+    async fn connect_by_profile(&self, folder: &Path, subject: Subject) -> Result<AdminClient> {
         let mut node = operator_profile::remote_node(folder, self.address.as_deref()).context(
             "this command is for operators. It needs the administrator's folder in --profile or \
              KEYSTEAD_PROFILE; an access key is not enough",
@@ -116,10 +133,14 @@ impl NodeArguments {
             node.ca_file = self.ca.clone().unwrap_or(node.ca_file);
             node.certificate_file = self.cert.clone().unwrap_or(node.certificate_file);
             node.key_file = self.key.clone().unwrap_or(node.key_file);
+        } else if subject == Subject::Cluster {
+            return operator_profile::connect_to_any(folder, &node).await;
         }
         match AdminClient::connect_remote(&node).await {
             Err(error @ AdminClientError::Unreachable { .. }) if self.address.is_none() => {
-                bail!("{error}. To ask another machine, add --address HOST:9473")
+                bail!(
+                    "{error}. This command is about one node. To ask another machine, add --address HOST:9473"
+                )
             }
             connected => Ok(connected?),
         }
@@ -169,6 +190,10 @@ pub struct RegionArguments {
 impl RegionArguments {
     pub async fn connect(&self) -> Result<AdminClient> {
         self.node.connect().await
+    }
+
+    pub async fn connect_to_one_node(&self) -> Result<AdminClient> {
+        self.node.connect_to_one_node().await
     }
 
     pub fn profile(&self) -> Option<&str> {

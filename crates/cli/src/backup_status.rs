@@ -11,7 +11,7 @@ use crate::output::{self, OutputFormat, print_line};
 
 pub async fn show(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.region_name() };
-    let mut client = region.connect().await?;
+    let mut client = region.connect_to_one_node().await?;
     let found = client.root_of_trust().backup_schedule(request).await.into_message()?;
     if found.folder.is_empty() {
         bail!("no backups are scheduled on this node; set backup.folder in its configuration");

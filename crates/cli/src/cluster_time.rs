@@ -52,7 +52,7 @@ pub async fn confirm_time(TimeArguments { region, yes }: TimeArguments) -> Resul
 }
 
 pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<()> {
-    let mut client = region.connect().await?;
+    let mut client = region.connect_to_one_node().await?;
     let request = ListClockLeapsRequest { region: region.region_name() };
     let found = client.api().list_clock_leaps(request).await.into_message()?;
     let (clock, now) = (UnixMillis(found.clock_ms), UnixMillis(found.node_clock_ms));

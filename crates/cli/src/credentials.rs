@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use http::Uri;
 use keystead_aws_client::sts::RoleToAssume;
-use keystead_aws_client::{endpoints, settings};
+use keystead_aws_client::{endpoints, machines, settings};
 
 use crate::output;
 
@@ -32,13 +32,21 @@ impl RoleArguments {
     /// The selected profile can give the endpoint and the CAs. A token goes to no default endpoint.
     pub async fn into_role(self) -> Result<RoleToAssume> {
         let Self { role_arn, endpoint, session_name, duration } = self;
+        let is_given = endpoint.is_some();
         let endpoint = match endpoint {
             Some(given) => given,
             None => endpoints::of_service("sts")
                 .await?
                 .context("give the address of Keystead with --endpoint or AWS_ENDPOINT_URL_STS")?,
         };
-        Ok(RoleToAssume { role_arn, endpoint, session_name, duration_seconds: duration })
+        let is_from_profile = !is_given && machines::endpoints()?.first() == Some(&endpoint);
+        Ok(RoleToAssume {
+            role_arn,
+            endpoint,
+            is_from_profile,
+            session_name,
+            duration_seconds: duration,
+        })
     }
 }
 

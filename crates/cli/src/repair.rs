@@ -23,7 +23,7 @@ pub struct RepairArguments {
 }
 
 pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result<()> {
-    let mut client = node.connect().await?;
+    let mut client = node.connect_to_one_node().await?;
     if let Some(source) = &from {
         confirm(
             yes,

@@ -80,7 +80,7 @@ async fn rotate(
         // Confirming needs a terminal. Fail now, before any new shares are shown.
         require_terminal()?;
     }
-    let mut client = region.connect().await?;
+    let mut client = region.connect_to_one_node().await?;
     let division =
         |(needed, count): (u8, u8)| proto::Division { needed: needed.into(), count: count.into() };
     let request = proto::PrepareRootRequest {

@@ -149,7 +149,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
             remove(&region, vec![seal]).await.context(advice)
         }
         SealCommand::Now { node } => {
-            let mut client = node.connect().await?;
+            let mut client = node.connect_to_one_node().await?;
             client.root_of_trust().seal_node(proto::SealNodeRequest {}).await.into_message()?;
             print_line("The node is being sealed. Use `keystead unseal` to unseal it.")
         }
@@ -158,7 +158,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
 
 pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     let UnsealArguments { node, secrets, automatic } = arguments;
-    let mut client = node.connect().await?;
+    let mut client = node.connect_to_one_node().await?;
     if automatic {
         client
             .root_of_trust()
@@ -210,8 +210,13 @@ async fn wait_for_start(client: &mut AdminClient) {
 
 async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::SealStatusRequest { region: region.region_name() };
-    let found =
-        region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
+    let found = region
+        .connect_to_one_node()
+        .await?
+        .root_of_trust()
+        .seal_status(request)
+        .await
+        .into_message()?;
     let rows = found.seals.into_iter().map(|seal| {
         let shares = (seal.shares > 0).then(|| format!("{}/{}", seal.shares_needed, seal.shares));
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })
@@ -251,7 +256,7 @@ async fn add(
     let kind = Some(new.into_kind()?);
     let request =
         proto::AddSealRequest { region: region.region_name(), kind, prepare: true, holders };
-    let mut client = region.connect().await?;
+    let mut client = region.connect_to_one_node().await?;
     let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
     let shares = made.shares.iter().map(String::as_str);

@@ -45,7 +45,7 @@ pub async fn wait_for_holders(
             }
             Err(_) => {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                *client = region.connect().await.unwrap_or_else(|_| client.clone());
+                *client = region.connect_to_one_node().await.unwrap_or_else(|_| client.clone());
                 continue;
             }
         };
@@ -64,7 +64,7 @@ pub async fn wait_for_holders(
 /// `keystead seal collect`
 pub async fn collect(region: &RegionArguments) -> Result<()> {
     harden_process();
-    let mut client = region.connect().await?;
+    let mut client = region.connect_to_one_node().await?;
     let mut call = async |received| {
         let request = CollectShareRequest { region: region.region_name(), received };
         client.operators().collect_share(request).await.into_message()

@@ -10,7 +10,7 @@ use crate::output::{self, OutputFormat};
 use crate::secret::eprint_line;
 
 pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
-    let status = arguments.node.connect().await?.status().await?;
+    let status = arguments.node.connect_to_one_node().await?.status().await?;
     match arguments.output {
         OutputFormat::Json => output::print_object(true, &as_json(&status)),
         OutputFormat::Table if status.regions.is_empty() => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::BoxFuture;
-use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::client::AdminClient;
 use keystead_admin_api::proto;
 use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_audit_client::Transport;
@@ -49,10 +49,8 @@ impl AccountAccess {
                 }
                 Some("ExpiredTokenException" | "UnrecognizedClientException") if may_reload => {
                     may_reload = false;
-                    let renewed =
-                        Client::from_environment(Some(&client.endpoint().to_string())).await?;
-                    *self.client.lock().unwrap_or_else(PoisonError::into_inner) =
-                        renewed.with_region(Some(client.region()));
+                    let renewed = client.with_reloaded_credentials().await?;
+                    *self.client.lock().unwrap_or_else(PoisonError::into_inner) = renewed;
                 }
                 _ => return result,
             }
@@ -97,7 +95,7 @@ impl Backend {
             operation: O::NAME.to_owned(),
             json: serde_json::to_vec(input)?,
         };
-        Ok(serde_json::from_slice(&admin.api().review(request).await.into_message()?.json)?)
+        Ok(serde_json::from_slice(&admin.review(request).await?.json)?)
     }
 
     /// Calls KMS. With `if_policy`, PutKeyPolicy replaces only the policy of that version.
@@ -151,6 +149,6 @@ impl Transport for ClusterTrail<'_> {
             region: operator.region.clone(),
             json: serde_json::to_vec(request)?,
         };
-        Ok(serde_json::from_slice(&admin.api().audit(request).await.into_message()?.json)?)
+        Ok(serde_json::from_slice(&admin.read_audit(request).await?.json)?)
     }
 }

@@ -20,6 +20,7 @@ pub mod pinned_certificates;
 pub mod proxies;
 pub mod read_timeout;
 pub mod slots;
+pub mod staggered;
 pub mod stream_listener;
 pub mod tls;
 pub mod tls_error;

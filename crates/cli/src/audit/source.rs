@@ -111,9 +111,14 @@ impl Transport for Source {
     async fn send(&mut self, request: &Request) -> Result<Value> {
         match self {
             Self::Operator(client, region) => {
+                let is_change = matches!(request, Request::HandOver { .. });
                 let request =
                     AuditRequest { region: region.clone(), json: serde_json::to_vec(request)? };
-                Ok(serde_json::from_slice(&client.api().audit(request).await.into_message()?.json)?)
+                let response = match is_change {
+                    true => client.api().audit(request).await.into_message()?,
+                    false => client.read_audit(request).await?,
+                };
+                Ok(serde_json::from_slice(&response.json)?)
             }
             Self::Account(client) => {
                 let (target, input) =

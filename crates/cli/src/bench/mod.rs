@@ -71,7 +71,8 @@ pub async fn run(arguments: BenchArguments) -> Result<()> {
     let mut clients = Vec::new();
     for at in 0..arguments.endpoint_url.len().max(1) {
         let endpoint = arguments.endpoint_url.get(at).map(String::as_str);
-        clients.push(Arc::new(Client::from_environment(endpoint).await?));
+        let client = Client::from_environment(endpoint).await?;
+        clients.push(Arc::new(client.at_serving_machine().await));
     }
     // Listen before a key exists, so that no signal leaves it behind.
     let interrupted = signals::listen()?;

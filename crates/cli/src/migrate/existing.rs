@@ -43,7 +43,7 @@ pub(super) struct Candidate<'a> {
 /// Returns a client that signs for the key's Region. A user of the transit API need not set a Region.
 fn client_for(client: &Client, key: &KeyArn) -> Client {
     let region = key.region.to_string();
-    Client::new(client.endpoint().clone(), &region, client.credentials().clone())
+    client.clone().with_region(Some(region.as_str()))
 }
 
 /// Returns when the cluster was upgraded from release 0.4.0, in milliseconds, unless it has not been.

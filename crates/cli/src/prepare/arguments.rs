@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::prepared::machine_folder::ADMINISTRATOR;
 
-pub const CLIENT_PORT: u16 = 9470;
+pub use crate::prepared::operator_profile::CLIENT_PORT;
 
 /// Arguments of `keystead cluster prepare`.
 #[derive(Args)]

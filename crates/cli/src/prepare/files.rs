@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, absolute};
 
 use anyhow::Result;
+use keystead_aws_client::machines::{self, Machine};
 use keystead_aws_client::profile_folder;
 use keystead_crypto::seal::Seal;
 use keystead_region::clock;
@@ -133,6 +134,8 @@ fn add_profile(
     files.add(folder.join(operator_profile::CERTIFICATE_FILE), &operator.certificate);
     files.add(folder.join(operator_profile::KEY_FILE), &operator.key.0);
     files.add(folder.join(operator_profile::ADDRESS_FILE), &format!("{first}:{OPERATOR_PORT}\n"));
+    let all = kit.machines.iter().map(|host| Machine::new(host, CLIENT_PORT, OPERATOR_PORT));
+    files.add(folder.join(machines::FILE), &machines::render(&Vec::from_iter(all)));
 }
 
 /// Whoever finds the kit after a disaster may have no manual at hand.

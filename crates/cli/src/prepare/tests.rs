@@ -222,6 +222,7 @@ fn an_option_of_an_earlier_run_can_be_removed() {
     let ca = laptop.read("next/admin/ca.pem");
     verify(&folder.certificate, &ca, &["kms.example".into()]).unwrap_err();
     assert!(laptop.read("next/admin/aws-config").contains("= https://a.example:9470\n"));
+    assert!(laptop.read("next/admin/machine-addresses").contains("\na.example 9470 9473\n"));
 }
 
 #[test]

@@ -3,13 +3,16 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use keystead_admin_api::client::RemoteNode;
+use keystead_admin_api::client::{AdminClient, Chosen, RemoteNode};
+use keystead_aws_client::machines::{self, Machine};
 use keystead_aws_client::profile_folder::{self, CA_FILE};
 
+/// The port for clients on prepared machines.
+pub const CLIENT_PORT: u16 = 9470;
 pub const CERTIFICATE_FILE: &str = "operator.crt";
 pub const KEY_FILE: &str = "operator.key";
-/// Has the node to ask without `--address`. No other node is tried if this one is down, because a
-/// command such as `seal now` acts on the node that it reaches.
+/// Has the node to ask first. Nothing rewrites this file, because a command such as `seal now` acts
+/// on this node unless it has `--address`.
 pub const ADDRESS_FILE: &str = "operator-address";
 
 /// Whether the folder that this command has selected holds an operator's certificate.
@@ -27,4 +30,39 @@ pub fn remote_node(folder: &Path, address: Option<&str>) -> Result<RemoteNode> {
         certificate_file: folder.join(CERTIFICATE_FILE),
         key_file: folder.join(KEY_FILE),
     })
+}
+
+/// Connects to `first` or to another machine of the profile, and updates the list of machines.
+pub async fn connect_to_any(folder: &Path, first: &RemoteNode) -> Result<AdminClient> {
+    let known = machines::read(folder)?;
+    let nodes = candidates(first, &known);
+    let Chosen { client, node, status } = AdminClient::connect_any(&nodes).await?;
+    if let Some((status, asked)) = status.zip(machine_at(&node.address, &known)) {
+        let addresses = status.member_addresses.iter();
+        let hosts = Vec::from_iter(addresses.filter_map(|it| Some(it.rsplit_once(':')?.0)));
+        // A profile may be read-only. Its list then stays as it is.
+        let _ = machines::follow_members(folder, &asked, &hosts);
+    }
+    Ok(client)
+}
+
+fn candidates(first: &RemoteNode, known: &[Machine]) -> Vec<RemoteNode> {
+    let mut nodes = vec![first.clone()];
+    for machine in known {
+        let address = machine.operator_address();
+        if machine.is_removed {
+            nodes.retain(|node| node.address != address);
+        } else if address != first.address {
+            nodes.push(RemoteNode { address, ..first.clone() });
+        }
+    }
+    nodes
+}
+
+/// A profile of release 0.5.0 has no list yet.
+fn machine_at(address: &str, known: &[Machine]) -> Option<Machine> {
+    let (host, port) = address.rsplit_once(':')?;
+    let listed = known.iter().find(|machine| machine.operator_address() == address);
+    let client_port = listed.map_or(CLIENT_PORT, |machine| machine.client_port);
+    Some(Machine::new(host, client_port, port.parse().ok()?))
 }

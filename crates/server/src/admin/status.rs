@@ -18,7 +18,10 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
     let mut expiring = readiness.certificates.expiring();
     let mut other_clusters = Vec::new();
     let mut shared_addresses = Vec::new();
+    let mut member_addresses = Vec::new();
     for region in regions {
+        let members = region.server.node().status().members;
+        member_addresses.extend(members.into_iter().map(|known| known.member.address));
         expiring.extend(expiring_material(&region.server, MAX_EXPIRING_KEYS));
         let faults = region.enrolment.address_faults();
         other_clusters.extend(faults.other_clusters);
@@ -30,6 +33,7 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
         expiring,
         other_clusters,
         shared_addresses,
+        member_addresses,
         version: keystead_types::build_info::VERSION.to_owned(),
         commit: keystead_types::build_info::commit().to_owned(),
         fips_module: fips::module().map(str::to_owned),

@@ -172,7 +172,12 @@ async fn shutdown_removes_the_socket_and_clients_get_errors() {
     assert!(!path.exists());
     let nobody = AdminClient::connect_local(&path).await.unwrap_err();
     assert!(nobody.to_string().contains("cannot connect to the node at"), "{nobody}");
-    assert!(matches!(idle.status().await, Err(AdminClientError::NoAnswer(_))));
+    // The client may learn only from a call that the connection has ended.
+    for _ in 0..3 {
+        idle.status().await.unwrap_err();
+    }
+    let error = idle.status().await.unwrap_err();
+    assert!(matches!(error.of_change(""), AdminClientError::NotSent));
     AdminSocket::bind(&path).await.unwrap();
 }
 

@@ -36,6 +36,7 @@ pub(super) struct TargetKey {
 impl Target {
     /// Also checks that Keystead serves the mount to the caller.
     pub async fn connect(client: &Client, mount: &str) -> Result<Self> {
+        let client = client.at_serving_machine().await;
         let (own, endpoint) = (client.credentials(), client.endpoint());
         let token = match &own.session_token {
             Some(session) => token_proof::bearer_token(session, &own.secret_access_key),
