@@ -24,6 +24,12 @@ spec:
           value: /etc/keystead-kms/ca.pem
         - name: AWS_SHARED_CREDENTIALS_FILE
           value: /etc/keystead-kms/credentials
+        - name: KEYSTEAD_OPERATIONS_LISTEN
+          value: 127.0.0.1:9478
+      readinessProbe:
+        httpGet: {host: 127.0.0.1, port: 9478, path: /readyz}
+        periodSeconds: 30
+        timeoutSeconds: 5
       # It has no liveness probe: a restart does not help while Keystead is away.
       resources:
         requests: {cpu: 10m, memory: 32Mi}

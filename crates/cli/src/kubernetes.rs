@@ -14,6 +14,7 @@ use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
 use crate::arguments::ProfileArguments;
+use crate::gateway_monitoring::MonitoringArguments;
 use crate::kubernetes_secrets::{self, CreateSecretsArguments};
 use crate::logging;
 use crate::output::print_line;
@@ -61,6 +62,8 @@ pub struct KmsArguments {
     /// How long to try the nodes for one request; keep it below the API server's timeout.
     #[arg(long, default_value = "2500ms", value_parser = parse_timeout, value_name = "DURATION")]
     timeout: Duration,
+    #[command(flatten)]
+    monitoring: MonitoringArguments,
 }
 
 pub async fn run(command: KubernetesCommand) -> Result<()> {
@@ -76,11 +79,12 @@ async fn serve_plugin(arguments: KmsArguments) -> Result<()> {
     harden_process();
     arguments.profile.select();
     let identity = client_credentials(&arguments)?;
-    let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
+    let KmsArguments { key, endpoints, socket, cluster, timeout, monitoring, .. } = arguments;
     let plugin =
         Arc::new(Plugin::new(FailoverClient::new(endpoints, identity), key, cluster, timeout));
     let listener = socket::listen(&socket).await;
     let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
+    monitoring.start(plugin.clone()).await;
     print_line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
     // An early probe logs configuration mistakes before an API server depends on the plugin.
     let probed = plugin.clone();

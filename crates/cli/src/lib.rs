@@ -26,6 +26,7 @@ mod dual_control;
 mod erasure;
 mod explain;
 mod files;
+mod gateway_monitoring;
 mod help;
 mod import;
 mod input_file;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use keystead_gateways::monitoring::Readiness;
 use keystead_gateways::xks::{
-    AllowedCallers, ClientCertificateCheck, Credentials, Kms, Readiness, RefusalLog, XksApi,
-    XksService,
+    AllowedCallers, ClientCertificateCheck, Credentials, Kms, RefusalLog, XksApi, XksService,
 };
 use keystead_net::listener::Listener;
 use keystead_net::tls::TlsIdentity;
@@ -19,6 +19,7 @@ use keystead_types::{KeyArn, KeyId};
 use rustls::version::{TLS12, TLS13};
 
 use crate::arguments::ProfileArguments;
+use crate::gateway_monitoring::MonitoringArguments;
 use crate::logging;
 use crate::output::print_line;
 use crate::secret::harden_process;
@@ -68,9 +69,11 @@ pub struct XksArguments {
     /// The key store's XksProxyUriPath.
     #[arg(long, default_value = keystead_xks::BASE_PATH, value_parser = parse_uri_path, value_name = "PATH")]
     uri_path: String,
-    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470.
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else the profile's, else http://127.0.0.1:9470. Repeatable.
     #[arg(long, value_name = "URL")]
-    endpoint_url: Option<String>,
+    endpoint_url: Vec<String>,
+    #[command(flatten)]
+    monitoring: MonitoringArguments,
     #[command(flatten)]
     profile: ProfileArguments,
 }
@@ -109,6 +112,7 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
         readiness: Readiness::default(),
         refusals: RefusalLog::default(),
     });
+    arguments.monitoring.start(front.clone()).await;
     print_line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
     let stop = async {
         loop {

@@ -24,6 +24,7 @@ pub struct Failover<Node> {
     nodes: Vec<Node>,
     /// The index in `nodes` of the node that last succeeded. The next call tries that node first.
     preferred_index: AtomicUsize,
+    hedge_delay: Duration,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +40,11 @@ pub enum CallError {
 impl<Node: Display> Failover<Node> {
     /// `nodes` must not be empty.
     pub fn new(nodes: Vec<Node>) -> Self {
-        Self { nodes, preferred_index: AtomicUsize::new(0) }
+        Self { nodes, preferred_index: AtomicUsize::new(0), hedge_delay: HEDGE_DELAY }
+    }
+
+    pub fn with_hedge_delay(self, hedge_delay: Duration) -> Self {
+        Self { hedge_delay, ..self }
     }
 
     /// Calls a read-only operation, and retries until success, a permanent error or the deadline.
@@ -69,7 +74,7 @@ impl<Node: Display> Failover<Node> {
                         running.push(attempt(at));
                         (running_at[at], started) = (running_at[at] + 1, turn + 1);
                     }
-                    next = Instant::now() + HEDGE_DELAY;
+                    next = Instant::now() + self.hedge_delay;
                     continue;
                 }
             };

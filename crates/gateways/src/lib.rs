@@ -4,5 +4,7 @@
 mod connection;
 mod failover;
 pub mod kubernetes;
+pub mod monitoring;
+mod node;
 pub mod tang;
 pub mod xks;

@@ -77,6 +77,8 @@ tang:
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; empty turns the gateway off.
   secret: ""
   replicas: 2
+  # A gateway is ready only while it can use the cluster, and has metrics on port 9477. Recommended.
+  monitor: false
   # Further options of `keystead tang serve`, such as --trusted-proxy=10.0.0.0/24.
   options: []
   service:

@@ -75,7 +75,7 @@ def test_the_tang_gateway_serves_a_pod_by_its_address(here):
     # The nodes' certificate is from a CA of the test's own.
     ca = base64.b64encode((here.folder / "ca.crt").read_bytes()).decode()
     here.sh(f"kubectl patch secret keystead-tls --patch '{json.dumps({'data': {'ca.crt': ca}})}'")
-    here.write_values(tang={"secret": "tang", "replicas": 1})
+    here.write_values(tang={"secret": "tang", "replicas": 1, "monitor": True})
     here.upgrade()
     here.start_client()
 

@@ -142,6 +142,21 @@ def test_kmip_is_off_until_it_has_an_account(everything):
     assert [{"port": 9470}, {"port": 5696}] in [it["ports"] for it in rules]
 
 
+def test_a_monitored_tang_gateway_is_probed_and_scraped(everything):
+    def gateway(manifests):
+        pod = manifests.one("Deployment", "keystead-tang")["spec"]["template"]
+        return pod["spec"]["containers"][0]
+
+    assert "tcpSocket" in gateway(everything)["readinessProbe"]
+    monitored = render(**EVERYTHING | {"tang": {"secret": "tang", "monitor": True}})
+    container = gateway(monitored)
+    assert container["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "operations"}
+    [port] = [it["containerPort"] for it in container["ports"] if it["name"] == "operations"]
+    assert f'KEYSTEAD_OPERATIONS_LISTEN="$address:{port}"' in container["command"][2]
+    [scraped] = monitored.one("PodMonitor", "keystead-tang")["spec"]["podMetricsEndpoints"]
+    assert scraped["port"] == "operations"
+
+
 def test_the_tang_gateway_is_a_client_and_sees_the_addresses_of_machines(everything):
     assert "Deployment" not in {it["kind"] for it in render().objects}
     template = everything.one("Deployment", "keystead-tang")["spec"]["template"]

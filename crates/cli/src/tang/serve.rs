@@ -15,6 +15,7 @@ use keystead_net::tls::TlsIdentity;
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::IpNetwork;
 
+use crate::gateway_monitoring::MonitoringArguments;
 use crate::logging;
 use crate::output::print_line;
 use crate::secret::harden_process;
@@ -47,6 +48,8 @@ pub(super) struct ServeArguments {
     /// PEM file with its private key.
     #[arg(long, requires = "tls_certificate", value_name = "FILE")]
     tls_key: Option<PathBuf>,
+    #[command(flatten)]
+    monitoring: MonitoringArguments,
 }
 
 pub(super) async fn run(arguments: ServeArguments, endpoints: Vec<String>) -> Result<()> {
@@ -62,11 +65,12 @@ pub(super) async fn run(arguments: ServeArguments, endpoints: Vec<String>) -> Re
     };
     let listener = Listener::bind(arguments.listen, tls).await?.with_proxies(proxies.clone());
     let service = Arc::new(TangService::new(
-        Cluster::new(endpoints),
+        Cluster::new(endpoints)?,
         arguments.path_prefix,
         Proxies::new(proxies),
         RateLimit::per_minute(arguments.calls_per_minute, arguments.total_calls_per_minute),
     ));
+    arguments.monitoring.start(service.clone()).await;
     print_line(&format!("Serving Tang on {}", listener.address()))?;
     let probed = service.clone();
     tokio::spawn(async move { probed.probe().await });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use keystead_api::kms;
 use keystead_crypto::blob::ParsedBlob;
 use tokio::time::Instant;
@@ -11,6 +12,7 @@ use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status};
 
 use super::failover_client::FailoverClient;
+use crate::monitoring::{Gateway, Outcome, Readiness};
 use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
 
 #[allow(clippy::all, unused_qualifications, reason = "generated")]
@@ -36,12 +38,30 @@ pub struct Plugin {
     timeout: Duration,
     /// The key id that the last probe returned, or `None` if it failed. Used to log only changes.
     healthy_key_id: Mutex<Option<String>>,
+    readiness: Readiness,
+}
+
+impl Gateway for Plugin {
+    fn readiness(&self) -> &Readiness {
+        &self.readiness
+    }
+
+    fn check_cluster(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.probe().await.is_ok() })
+    }
 }
 
 impl Plugin {
     pub fn new(nodes: FailoverClient, kms_key: String, cluster: String, timeout: Duration) -> Self {
         let context = BTreeMap::from([(CLUSTER_CONTEXT_KEY.to_owned(), cluster)]);
-        Self { client: nodes, kms_key, context, timeout, healthy_key_id: Mutex::default() }
+        Self {
+            client: nodes,
+            kms_key,
+            context,
+            timeout,
+            healthy_key_id: Mutex::default(),
+            readiness: Readiness::default(),
+        }
     }
 
     pub fn into_service(self: Arc<Self>) -> Routes {
@@ -134,7 +154,7 @@ impl KeyManagementService for Plugin {
         &self,
         _: Request<v2::StatusRequest>,
     ) -> Result<Response<v2::StatusResponse>, Status> {
-        let key_id = self.probe().await?;
+        let key_id = counted(self.probe().await)?;
         Ok(Response::new(v2::StatusResponse { version: "v2".into(), healthz: "ok".into(), key_id }))
     }
 
@@ -142,15 +162,25 @@ impl KeyManagementService for Plugin {
         &self,
         request: Request<v2::EncryptRequest>,
     ) -> Result<Response<v2::EncryptResponse>, Status> {
-        self.wrap_key(request.into_inner(), self.deadline()).await.map(Response::new)
+        counted(self.wrap_key(request.into_inner(), self.deadline()).await).map(Response::new)
     }
 
     async fn decrypt(
         &self,
         request: Request<v2::DecryptRequest>,
     ) -> Result<Response<v2::DecryptResponse>, Status> {
-        self.unwrap_key(request.into_inner(), self.deadline()).await.map(Response::new)
+        counted(self.unwrap_key(request.into_inner(), self.deadline()).await).map(Response::new)
     }
+}
+
+fn counted<T>(result: Result<T, Status>) -> Result<T, Status> {
+    let outcome = match result.as_ref().map_err(Status::code) {
+        Ok(_) => Outcome::Served,
+        Err(Code::Unavailable | Code::Unauthenticated | Code::Internal) => Outcome::Failed,
+        Err(_) => Outcome::Refused,
+    };
+    outcome.count();
+    result
 }
 
 fn check_length(what: &str, length: usize, most: usize) -> Result<(), Status> {

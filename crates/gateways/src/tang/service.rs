@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -12,17 +13,19 @@ use keystead_net::body::{self, BodyError, RequestBody};
 use keystead_net::listener::{Body, ResponseFuture, Service, TlsSession};
 use keystead_net::proxies::Proxies;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, TIMEOUT};
 use super::rate_limit::{Exceeded, RateLimit};
 use super::refusal::Refusal;
 use super::route::{Action, Route};
 use super::{api, jose};
+use crate::monitoring::{self, Gateway, Outcome, Readiness};
 
 /// Clevis sends about 250 bytes.
 const MAX_BODY_BYTES: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Anyone can send requests, so those beyond the limits are logged once in this interval.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+const READINESS_TIMEOUT: Duration = Duration::from_secs(3);
 const FIRST_PROBE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_LOGGED_PATH_BYTES: usize = 256;
 const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
@@ -32,6 +35,7 @@ pub struct TangService {
     path_prefix: String,
     proxies: Proxies,
     limit: RateLimit,
+    readiness: Readiness,
     warned_of_limit_at: Mutex<Option<Instant>>,
 }
 
@@ -47,20 +51,26 @@ impl Service for TangService {
             if request.uri().path() == "/healthz" {
                 return respond(StatusCode::OK, PLAIN_TEXT, "ok\n".into());
             }
+            if request.uri().path() == "/readyz" {
+                return monitoring::readiness_response(monitoring::is_ready(self).await);
+            }
             let client = self.proxies.client(peer, request.headers()).address.to_canonical();
             if let Err(exceeded) = self.limit.admit(client, Instant::now()) {
                 self.warn_of_limit(client, exceeded);
+                Outcome::Refused.count();
                 return refuse(&Refusal::new(StatusCode::TOO_MANY_REQUESTS, "too many calls"));
             }
             let path = request.uri().path();
             let path = path[..path.floor_char_boundary(MAX_LOGGED_PATH_BYTES)].to_owned();
             match self.handle(request, client).await {
                 Ok(response) => {
+                    Outcome::of_status(response.status().as_u16()).count();
                     tracing::info!(%client, path, status = response.status().as_u16(), "Tang request");
                     response
                 }
                 Err(refusal) => {
                     let status = refusal.status.as_u16();
+                    Outcome::of_status(status).count();
                     let cause = refusal.cause.as_ref().unwrap_or(&refusal.text);
                     tracing::warn!(%client, path, status, cause, "the Tang gateway refused a request");
                     refuse(&refusal)
@@ -70,16 +80,39 @@ impl Service for TangService {
     }
 }
 
+impl Gateway for TangService {
+    fn readiness(&self) -> &Readiness {
+        &self.readiness
+    }
+
+    fn check_cluster(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let answer = self.cluster.caller_arn(READINESS_TIMEOUT).await;
+            if let Err(error) = &answer {
+                tracing::warn!(%error, "the Tang gateway is not ready");
+            }
+            answer.is_ok()
+        })
+    }
+}
+
 impl TangService {
     pub fn new(cluster: Cluster, path_prefix: String, proxies: Proxies, limit: RateLimit) -> Self {
-        Self { cluster, path_prefix, proxies, limit, warned_of_limit_at: Mutex::default() }
+        Self {
+            cluster,
+            path_prefix,
+            proxies,
+            limit,
+            readiness: Readiness::default(),
+            warned_of_limit_at: Mutex::default(),
+        }
     }
 
     /// Calls the cluster until it answers, so that the log shows a mistake before a machine boots.
     pub async fn probe(&self) {
         let mut pause = FIRST_PROBE_PAUSE;
         let principal = loop {
-            match self.cluster.caller_arn().await {
+            match self.cluster.caller_arn(TIMEOUT).await {
                 Ok(principal) => break principal,
                 Err(error) => {
                     tracing::warn!(%error, "the Tang gateway cannot call its cluster yet")

@@ -5,16 +5,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use keystead_aws_client::endpoints::{self, Origin, Unconfirmed};
-use keystead_aws_client::error_code;
+use keystead_aws_client::settings::parse_endpoint;
+use keystead_aws_client::{ServiceError, error_code};
 use keystead_xks::ErrorName;
 use serde_json::Value;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use crate::connection::{Connection, has_rejected_credentials};
+use crate::failover::{CallError, Failover};
+use crate::node::Node;
 
 /// AWS waits only 250 ms for the proxy. A slower call may still finish, so that the next call can
 /// reuse its connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time the next node is asked too, so that its answer can still reach AWS.
+const HEDGE_DELAY: Duration = Duration::from_millis(100);
 /// The pause between two checks of the profile's endpoint doubles from the first to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -22,12 +28,61 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// The connection in use, or the reason why there is none yet.
 type CurrentConnection = Mutex<Result<Arc<Connection>>>;
 
-pub struct Kms {
-    connection: Arc<CurrentConnection>,
+pub struct Kms(Endpoints);
+
+enum Endpoints {
+    One(OneEndpoint),
+    Several(Failover<Node>),
 }
 
 impl Kms {
-    pub async fn new(endpoint: Option<String>) -> Result<Self> {
+    /// Without `urls`, the variables and the profile name the endpoints.
+    pub async fn new(mut urls: Vec<String>) -> Result<Self> {
+        for url in &mut urls {
+            // This drops a password, which the log must not show.
+            *url = parse_endpoint(url)?.to_string();
+        }
+        let first = urls.first().cloned();
+        let nodes = Node::all(urls)?;
+        Ok(Self(match nodes.len() {
+            1 => Endpoints::One(OneEndpoint::new(first).await?),
+            _ => Endpoints::Several(Failover::new(nodes).with_hedge_delay(HEDGE_DELAY)),
+        }))
+    }
+
+    /// Calls a read-only operation.
+    pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
+        match &self.0 {
+            Endpoints::One(endpoint) => endpoint.call(operation, input).await,
+            Endpoints::Several(nodes) => call_any(nodes, operation, &input).await,
+        }
+    }
+}
+
+async fn call_any(nodes: &Failover<Node>, operation: &str, input: &Value) -> Result<Value> {
+    let attempt = |node| async move {
+        match Node::call(node, operation, input, None).await {
+            // AWS must learn of this at once, so it counts as an answer.
+            Err(error) if error_code(&error) == Some("ThrottlingException") => Ok(Err(error)),
+            result => result.map(anyhow::Ok),
+        }
+    };
+    match nodes.call(Instant::now() + TIMEOUT, attempt).await {
+        Ok(answer) => answer,
+        Err(CallError::Refused { code, message }) => {
+            Err(ServiceError::refusal(code.as_str().to_owned(), message).into())
+        }
+        Err(unavailable) => Err(unavailable.into()),
+    }
+}
+
+/// The only endpoint. A call is not repeated there, so that AWS learns of an outage at once.
+struct OneEndpoint {
+    connection: Arc<CurrentConnection>,
+}
+
+impl OneEndpoint {
+    async fn new(endpoint: Option<String>) -> Result<Self> {
         let first = match endpoints::of_kms(endpoint.as_deref()).await {
             // The proxy may start before the cluster.
             Err(error) if error.is::<Unconfirmed>() => Err(error),
@@ -42,7 +97,7 @@ impl Kms {
     }
 
     /// Calls a read-only operation. If the credentials are rejected, reloads them and retries once.
-    pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
+    async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let connection = match &*self.connection.lock().await {
                 Ok(connection) => connection.clone(),

@@ -8,7 +8,6 @@ mod callers;
 mod client_certificate;
 mod credentials;
 mod kms;
-mod readiness;
 mod refusal;
 mod service;
 
@@ -17,6 +16,5 @@ pub use callers::AllowedCallers;
 pub use client_certificate::ClientCertificateCheck;
 pub use credentials::Credentials;
 pub use kms::Kms;
-pub use readiness::Readiness;
 pub use refusal::RefusalLog;
 pub use service::XksService;

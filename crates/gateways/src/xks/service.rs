@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -22,8 +23,8 @@ use serde_json::{Value, json};
 use super::api::XksApi;
 use super::callers::AllowedCallers;
 use super::credentials::Credentials;
-use super::readiness::Readiness;
 use super::refusal::{Refusal, RefusalLog};
+use crate::monitoring::{self, Gateway, Outcome, Readiness};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -61,9 +62,7 @@ impl Service for XksService {
                 return json_response(200, &json!({}));
             }
             if request.uri().path() == "/readyz" {
-                // The check runs as a task, so that its result is kept even if the client hangs up.
-                let check = tokio::spawn(async move { self.readiness.is_ready(&self.api).await });
-                let is_ready = check.await.unwrap_or(false);
+                let is_ready = monitoring::is_ready(self).await;
                 return json_response(if is_ready { 200 } else { 503 }, &json!({}));
             }
             if request.method() != Method::POST {
@@ -72,15 +71,27 @@ impl Service for XksService {
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
                 return response;
             }
-            match self.handle(request, peer).await {
+            let response = match self.handle(request, peer).await {
                 Ok(output) => {
                     let mut response = json_response(200, &output);
                     response.extensions_mut().insert(KnownCaller);
                     response
                 }
                 Err(error) => json_response(error.error_name.status(), &json!(error)),
-            }
+            };
+            Outcome::of_status(response.status().as_u16()).count();
+            response
         })
+    }
+}
+
+impl Gateway for XksService {
+    fn readiness(&self) -> &Readiness {
+        &self.readiness
+    }
+
+    fn check_cluster(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.api.cluster_health().await != xks::HealthStatus::Unavailable })
     }
 }
 

@@ -40,6 +40,9 @@ spec:
               [ ! -e /etc/keystead/tls/ca.crt ] || export AWS_CA_BUNDLE=/etc/keystead/tls/ca.crt
               address=0.0.0.0
               [[ "$POD_IP" != *:* ]] || address='[::]'
+              {{- if $tang.monitor }}
+              export KEYSTEAD_OPERATIONS_LISTEN="$address:9477"
+              {{- end }}
               exec keystead tang serve --listen "$address:9476" "$@"
             - tang
           args: {{ $tang.options | default list | toJson }}
@@ -50,9 +53,20 @@ spec:
           envFrom: [{secretRef: {name: {{ quote $tang.secret }}}}]
           ports:
             - {name: tang, containerPort: 9476, protocol: TCP}
+          {{- if $tang.monitor }}
+            - {name: operations, containerPort: 9477, protocol: TCP}
+          readinessProbe:
+            httpGet: {path: /readyz, port: operations}
+            periodSeconds: 10
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /healthz, port: operations}
+            timeoutSeconds: 5
+          {{- else }}
           readinessProbe:
             tcpSocket: {port: tang}
             periodSeconds: 2
+          {{- end }}
           volumeMounts:
             - {name: tls, mountPath: /etc/keystead/tls, readOnly: true}
           resources: {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
@@ -80,4 +94,20 @@ spec:
     {{- include "keystead.tangSelector" . | nindent 4 }}
   ports:
     - {name: tang, port: 80, targetPort: tang, protocol: TCP, appProtocol: http}
+{{- if and $tang.monitor .Values.monitoring.serviceMonitor }}
+---
+# The Service may be open to other networks, so it does not have the operations port.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ $cluster }}-tang
+  {{- include "keystead.metadata" . | nindent 2 }}
+    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "keystead.tangSelector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - {port: operations, path: /metrics}
+{{- end }}
 {{- end }}
