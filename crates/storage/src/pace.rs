@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::driver::Operation;
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::location::S3Location;
+use crate::outage::Outage;
 
 const TURN_INTERVAL: Duration = Duration::from_secs(5);
 /// A lane counts as refused after this many refusals in a row.
@@ -53,6 +54,8 @@ struct Refusals {
 
 #[derive(Default)]
 pub(crate) struct Pace {
+    /// Slows all lanes while the bucket cannot be reached.
+    pub outage: Outage,
     state: Mutex<State>,
     /// Tokio's mutex is fair, so each task gets its turn.
     queue: tokio::sync::Mutex<()>,

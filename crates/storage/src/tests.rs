@@ -125,6 +125,28 @@ async fn a_refusing_store_gets_one_request_in_five_seconds_from_all_tasks() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_tasks_back_off_from_an_unreachable_store_and_soon_notice_its_return() {
+    let store = store_with(0, refusing(None, "", ErrorKind::NoAnswer));
+    let copies = store.storage("backups").for_node();
+    let archive = copies.essential();
+    let trail = store.storage("trail").sharing_pace_with(&copies).for_node();
+    let tasks = || join_all([work(&archive, "a/segments/"), work(&copies, ""), work(&trail, "b/")]);
+    tasks().await;
+    let before = store.requests().len();
+    tasks().await;
+    let requests = store.requests().split_off(before);
+    assert!((25..=31).contains(&requests.len()), "{}", requests.len());
+    for folder in ["a/segments/", "", "b/"] {
+        assert!(requests.iter().any(|request| request.path == folder), "{folder} got no turn");
+    }
+
+    store.set_faults(Faults::default());
+    let listings = [&archive, &copies, &trail].map(|storage| storage.files(""));
+    timeout(2 * SECOND + SECOND / 10, try_join_all(listings)).await.unwrap().unwrap();
+    assert!(tasks().await.iter().all(|written| *written > 200));
+}
+
+#[tokio::test(start_paused = true)]
 async fn refusals_of_other_work_do_not_slow_segments() {
     for (operation, prefix) in [
         (Some(Operation::Remove), ""),

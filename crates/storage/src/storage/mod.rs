@@ -70,7 +70,7 @@ impl Storage {
     }
 
     /// Returns a client for the tasks of a running node. Its calls fail after a few quick attempts.
-    /// While the store keeps refusing, they first wait for their turn.
+    /// While the store keeps refusing or cannot be reached, they first wait for their turn.
     pub fn for_node(&self) -> Self {
         Self { is_for_node: true, ..self.clone() }
     }
@@ -147,10 +147,18 @@ impl Storage {
     ) -> Result<T> {
         if let Some(pace) = self.pace() {
             pace.admit(call).await?;
+            pace.outage.admit().await;
         }
+        let sent_at = Instant::now();
         let result = within(limit, request).await;
         if let Some(pace) = self.pace() {
             pace.record(call, result.as_ref().err());
+            if !matches!(&result, Err(error) if error.kind() == ErrorKind::NoAnswer) {
+                pace.outage.end();
+            } else if sent_at.elapsed() < limit {
+                // Requests that time out are far enough apart already.
+                pace.outage.note_failure();
+            }
         }
         match &result {
             Ok(_) => *self.last_success() = Some(Instant::now()),
@@ -167,7 +175,7 @@ impl Storage {
         retries: &mut Retries,
         error: StorageError,
     ) -> Result<()> {
-        if self.pace().is_some_and(|pace| pace.slows(call)) {
+        if self.pace().is_some_and(|pace| pace.slows(call) || pace.outage.is_lasting()) {
             return Err(error);
         }
         let last_success = *self.last_success();

@@ -150,6 +150,10 @@ impl Site {
             }
             self.wait_until_all_serve().await?;
             self.store.lock().outage = None;
+            if outage == Some(Outage::Refuses) {
+                // The nodes have backed off, and learn of the store's return with their next request.
+                sleep(keystead_storage::MAX_OUTAGE_PAUSE).await;
+            }
             self.judge.calm_since.set(self.judge.calm_since.get().or(Some(Instant::now())));
             sleep(Duration::from_secs(2)).await;
             pause(&mut rng, 2000).await;
