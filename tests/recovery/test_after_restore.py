@@ -3,7 +3,10 @@
 import json
 
 from support.cluster import running
+from support.people import new_user
+from support.policies import allow
 from support.sealing import add, seal_file, seals, tell
+from support.vault_api import Vault, lasting_token
 
 PASSPHRASE = "correct horse battery staple on a hill"
 PUBLISHING_ALIAS = "alias/well-known/jwks/first"
@@ -51,3 +54,25 @@ def test_the_report_says_how_to_remove_the_seal_of_the_lost_site(tmp_path):
         rotated = tell(node, f"new {PASSPHRASE}", *rotate)
         assert rotated.returncode == 0, rotated.stderr
         assert command in restored.stderr + restored.stdout
+
+
+def test_the_owners_of_transit_tokens_are_listed_beforehand(tmp_path):
+    backup = tmp_path / "backup"
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        user = new_user(node, allow("kms:GenerateRandom"))
+        vault = Vault(node.endpoint, lasting_token(node, user), node.authority)
+        vault.child().child()
+        revoked = vault.child()
+        revoked.child()
+        assert revoked.status("/auth/token/revoke-self") == 204
+        node.done("backup", "create", backup)
+        lose_data(node)
+
+        line = f"{user.arn} (2 tokens)"
+        unconfirmed = node.run("backup", "restore", backup)
+        assert unconfirmed.returncode != 0 and line in unconfirmed.stderr, unconfirmed.stderr
+        plan = "recover", "--plan", "--from", backup
+        assert line in node.done(*plan)
+        listed = json.loads(node.done(*plan, "--output", "json"))["Plan"]["EndingTokens"]
+        assert listed == [{"Owner": user.arn, "Tokens": 2}]

@@ -63,6 +63,7 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
     }
     eprint_line(&format!("The cluster clock says {clock}, and this node's says {now}."));
     eprint_line("Correct the clocks of all members first. All sessions will end.");
+    eprint_line("All transit tokens will end, too.");
     confirm(yes, "Set the cluster clock back to this node's?")?;
     let request = ResetTimeRequest { region: region.region_name() };
     let done = client

@@ -23,6 +23,7 @@ mod credentials;
 mod dev;
 mod diagnose;
 mod dual_control;
+mod ending_tokens;
 mod erasure;
 mod explain;
 mod files;

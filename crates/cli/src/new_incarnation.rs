@@ -16,6 +16,7 @@ use keystead_state::proto::{ChooseHistory, IncarnationCause};
 use keystead_state::{AUDIT_VERSION, View};
 use keystead_types::Incarnation;
 
+use crate::ending_tokens;
 use crate::install::installed_seal;
 use crate::output::{escape_controls, print_line};
 use crate::packaged_service::{CONFIG_DIR, is_run_by_install};
@@ -98,6 +99,9 @@ impl NewIncarnation {
                  state comes from a test, name that archive in `keystead backup restore` instead.",
                 original.time
             )));
+        }
+        if self.cause != IncarnationCause::Drill {
+            ending_tokens::describe(view).iter().for_each(|line| eprint_line(line));
         }
         warn_of_running(&survey, view, &self.running);
         let choice = match self.cause {
@@ -188,7 +192,8 @@ fn print_notice(config: &Config, survey: &Survey, view: &View) {
         );
     }
     eprint_line(
-        "All sessions end now. Keys that are pending deletion are kept for at least 7 days.",
+        "All sessions end now, and so do transit tokens. Keys that are pending deletion are kept \
+         for at least 7 days.",
     );
     eprint_line(
         "Copy the audit directories of lost members into `inherited`, or searches lack their records.",

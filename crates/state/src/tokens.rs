@@ -54,7 +54,8 @@ impl Tokens {
         successors(Some(token), |one| self.get(&one.parent).map(Arc::as_ref)).take(TOKEN_DEPTH)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<TokenRecord>> {
+    /// Returns every record, also of tokens that are no longer live.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<TokenRecord>> {
         self.by_accessor.values()
     }
 

@@ -3,6 +3,8 @@
 use keystead_recovery::{Action, Plan, Shortfall, Source, Survey};
 use serde_json::{Value, json};
 
+use crate::ending_tokens;
+
 pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> Value {
     let histories = (0..survey.histories.len()).map(|position| history(survey, position));
     let unread = survey.unread.iter().map(|unread| {
@@ -20,6 +22,10 @@ pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> V
             Action::Rejoin => "Rejoin",
             Action::Begin => "Begin",
         };
+        let tokens = match plan.action {
+            Action::Begin => ending_tokens::to_json(survey.histories[plan.history].view()),
+            _ => Vec::new(),
+        };
         json!({
             "History": contenders.is_empty().then(|| survey.name_of(plan.history)),
             "Candidates": Value::from_iter(contenders.iter().map(|at| survey.name_of(*at))),
@@ -27,6 +33,7 @@ pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> V
             "NeedsChoice": plan.needs_choice(),
             "Cautions": Value::from_iter(plan.cautions.iter().map(ToString::to_string)),
             "MustStop": plan.must_stop,
+            "EndingTokens": tokens,
         })
     });
     json!({

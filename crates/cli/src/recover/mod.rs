@@ -25,6 +25,7 @@ use keystead_state::proto::IncarnationCause;
 use keystead_types::Incarnation;
 use prost::Message;
 
+use crate::ending_tokens;
 use crate::new_incarnation::{self, NewIncarnation, RootKeyArguments};
 use crate::output::{OutputFormat, print_escaped, print_line, print_object};
 use crate::platform::{how_to_choose, how_to_search};
@@ -126,6 +127,10 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
         sources: &arguments.from,
     };
     print_lines(&advice.describe_plan(survey, &plan))?;
+    // Without --plan, this notice comes just before the confirmation.
+    if arguments.plan && plan.action == Action::Begin && !arguments.drill {
+        print_lines(&ending_tokens::describe(survey.histories[plan.history].view()))?;
+    }
     if let Some(lines) = advice.detour(survey, &plan) {
         print_lines(&lines)?;
         ensure!(arguments.plan, "nothing was changed yet; follow the steps above");
