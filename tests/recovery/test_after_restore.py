@@ -1,8 +1,11 @@
 """What a restore brings back against the operator's will is named."""
 
 import json
+import time
 
+import urllib3
 from support.cluster import running
+from support.node import eventually
 from support.people import new_user
 from support.policies import allow
 from support.sealing import add, seal_file, seals, tell
@@ -76,3 +79,31 @@ def test_the_owners_of_transit_tokens_are_listed_beforehand(tmp_path):
         assert line in node.done(*plan)
         listed = json.loads(node.done(*plan, "--output", "json"))["Plan"]["EndingTokens"]
         assert listed == [{"Owner": user.arn, "Tokens": 2}]
+
+
+def test_a_change_does_not_move_the_end_of_the_audit_gap(tmp_path):
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+
+        def has_waiting_changes():
+            metrics = urllib3.request("GET", f"{node.operations}/metrics").data
+            return b"keystead_audit_waiting_changes 0" not in metrics
+
+        def gaps_in_changes():
+            lines = node.run("audit", "search").stderr.splitlines()
+            return [line for line in lines if "no member has them" in line]
+
+        # A backup has the records that still wait in the state, so those would leave no gap.
+        eventually(lambda: node.client().create_key() and has_waiting_changes(), 60, node.output)
+        eventually(lambda: not has_waiting_changes(), 60, node.output)
+        node.done("backup", "create", tmp_path / "backup")
+        lose_data(node)
+        (node.folder / "audit.json.d").rename(tmp_path / "lost-trail")
+        (node.folder / "audit.json").unlink()
+        node.done("backup", "restore", tmp_path / "backup", "--yes")
+        node.start()
+        eventually(gaps_in_changes, 30, node.output)
+        before = gaps_in_changes()
+        time.sleep(1.1)  # Gaps are given in whole seconds.
+        node.client().create_key()
+        assert gaps_in_changes() == before

@@ -48,13 +48,26 @@ impl<'a> Coverage<'a> {
         if self.silent.is_empty() {
             let span = Span { earliest: self.created(), latest: self.view.clock().seconds() };
             let changes = Run { numbers: 1..self.view.audit().released_through() + 1, span };
-            gaps.extend(self.holdings.missing_changes(&changes));
+            let lost = self.holdings.missing_changes(&changes);
+            gaps.extend(lost.into_iter().map(|gap| self.with_fixed_end(gap)));
         }
         self.holdings
             .missing(&self.trees())
             .into_iter()
             .chain(gaps.into_iter().map(Missing::from))
             .collect()
+    }
+
+    /// Lost changes are older than the end of any trail whose node had stored them. Unlike the cluster
+    /// clock, that end does not move. A restore ends all trails.
+    fn with_fixed_end(&self, gap: Gap) -> Gap {
+        let Some(extent) = &gap.extent else { return gap };
+        let last_lost = extent.end.saturating_sub(1);
+        let trails = self.view.audit().trails();
+        let ended = trails.filter(|trail| trail.ended > 0 && trail.stored_change >= last_lost);
+        // The end of a trail is rounded up, and the times of records are rounded down.
+        let until = ended.map(|trail| trail.ended - 1).fold(gap.until, u64::min);
+        Gap { until: until.max(gap.since), ..gap }
     }
 
     /// Whether a member has lost a whole tree. Verification finds that, even if S3 has the records.
