@@ -303,10 +303,10 @@ groups:
             See docs/audit/audit-storage.md#size-and-retention.
 
       - alert: KeysteadAuditRecordsDropped
-        expr: increase(keystead_audit_dropped_total{reason="size"}[1d]) > 0
+        expr: increase(keystead_audit_dropped_total{reason=~"size|space"}[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} dropped audit records before their time, to stay within audit.max_size."
+          summary: "{{ $labels.instance }} dropped audit records before their time, to stay within audit.max_size or its disk."
           runbook: >-
             `keystead audit search --operation DropAuditRecords` shows which. Enlarge the volume and raise
             audit.max_size. If you keep the records elsewhere, shorten audit.keep_for to what fits.

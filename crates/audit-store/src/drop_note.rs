@@ -83,6 +83,16 @@ impl DropNote {
         self.first_kept.iter().cloned().collect()
     }
 
+    /// Gives the file its space on the disk, unless it has that. Padding alone is an empty note.
+    pub fn allocate(&self) -> io::Result<()> {
+        if self.path.metadata().is_ok_and(|file| file.len() > 0) {
+            return Ok(());
+        }
+        let file = private_file().create(true).truncate(false).open(&self.path)?;
+        file.write_all_at(&[b' '; NOTE_BYTES], 0)?;
+        file.sync_data()
+    }
+
     pub fn write(&mut self, signer: Option<&Signer>) -> io::Result<()> {
         let mut text = NOTE_TITLE.to_owned();
         text.extend(self.first_kept.iter().map(|(origin, number)| format!("{origin} {number}\n")));

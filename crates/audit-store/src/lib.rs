@@ -58,6 +58,9 @@ pub use record::{Field, Record, Term, is_of_earlier_release, last_change, split_
 pub use retention::{DropReason, Dropped, Retention};
 pub use runs::{DISORDER_SECONDS, Run, Runs};
 pub use search::{Redaction, Search};
-pub use store::{Anchor, ChangeLines, ClusterStage, Incident, Round, Store, TrailFile};
+pub use store::{
+    Anchor, ChangeLines, ClusterStage, DeliveredRecords, Expendable, Incident, Round, Store,
+    TrailFile,
+};
 pub use tally::{Caller, Count, DAY_SECONDS, Tally, used_keys};
 pub use verify::{Adopted, Finding, FindingKind, Progress, Report};

@@ -22,6 +22,10 @@ impl Retention {
 pub enum DropReason {
     Age,
     Size,
+    /// The disk lacked space, and S3 has the records.
+    Delivered,
+    /// The disk lacked space, and S3 may lack the records.
+    Space,
 }
 
 /// The records of one dropped segment.

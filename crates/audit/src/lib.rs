@@ -42,4 +42,4 @@ pub use plain_file::{Rotation, UNBOUNDED_FILE_WARNING};
 pub use recent::RecentEvents;
 pub use sink::{LossyStderr, Sink};
 pub use text::escape_invisible;
-pub use trail::{AuditTrail, NotRecorded, TrailOptions};
+pub use trail::{AuditTrail, NotRecorded, SpaceSettings, TrailOptions};

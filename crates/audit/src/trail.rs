@@ -27,6 +27,17 @@ use crate::{AsText, RecentEvents};
 
 const RESERVE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What a node needs to know to keep a floor of free space on the disk of its trail.
+#[derive(Debug, Clone)]
+pub struct SpaceSettings {
+    /// The database may share the disk.
+    pub data_dir: PathBuf,
+    /// The setting `storage.min_free`.
+    pub min_free_bytes: Option<u64>,
+    /// Whether records of requests may be dropped although S3 lacks them.
+    pub drops_undelivered: bool,
+}
+
 pub struct TrailOptions {
     pub region: Region,
     /// The name of this member.
@@ -34,6 +45,8 @@ pub struct TrailOptions {
     /// The time of the events that the trail writes about itself.
     pub clock: fn() -> UnixMillis,
     pub store: Option<(PathBuf, Retention)>,
+    /// `None` if the trail keeps no floor, as on a development node.
+    pub space: Option<SpaceSettings>,
     pub plain_file: Option<PathBuf>,
     pub rotation: Option<Rotation>,
     /// What searches read if there is no store.
@@ -50,6 +63,7 @@ impl TrailOptions {
             clock,
             node: None,
             store: None,
+            space: None,
             plain_file: None,
             rotation: None,
             recent: None,
@@ -68,6 +82,7 @@ pub struct AuditTrail {
     shared: Arc<Shared>,
     recent: Option<Arc<RecentEvents>>,
     node: Option<Arc<str>>,
+    space: Option<SpaceSettings>,
     pub gate: Gate,
 }
 
@@ -96,11 +111,15 @@ impl AuditTrail {
             sync_error: Mutex::new(None),
         });
         writer::start(&shared)?;
-        Ok(Self { shared, recent, node: options.node, gate: Gate::default() })
+        Ok(Self { shared, recent, node: options.node, space: options.space, gate: Gate::default() })
     }
 
     pub fn store(&self) -> Option<&Store> {
         self.shared.outputs.store.as_ref()
+    }
+
+    pub fn space_settings(&self) -> Option<&SpaceSettings> {
+        self.space.as_ref()
     }
 
     pub fn recent(&self) -> Option<&RecentEvents> {

@@ -63,7 +63,12 @@ fn describe(incident: Incident) -> (&'static str, Parameters) {
 }
 
 fn describe_drop(dropped: &Dropped) -> Parameters {
-    let reason = if dropped.reason == DropReason::Age { "age" } else { "size" };
+    let reason = match dropped.reason {
+        DropReason::Age => "age",
+        DropReason::Size => "size",
+        DropReason::Delivered => "delivered",
+        DropReason::Space => "space",
+    };
     counter!("keystead_audit_dropped_total", "reason" => reason).increment(dropped.count);
     let time = |seconds: u64| UnixMillis(seconds.saturating_mul(1000)).to_string();
     Parameters::new()

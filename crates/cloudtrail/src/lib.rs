@@ -26,6 +26,7 @@ mod recorded_uses;
 mod release;
 mod search;
 mod service;
+mod space;
 mod unreported_uses;
 mod upkeep;
 mod uploads;
@@ -33,3 +34,4 @@ mod usage;
 
 pub use api::operation_of_target;
 pub use service::{CloudTrail, DeliveryOptions};
+pub use space::{Shortage, ShortageKind};

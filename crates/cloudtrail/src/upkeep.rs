@@ -132,6 +132,7 @@ impl CloudTrail {
     async fn run_maintenance(&self) {
         let Some(store) = self.trail.store() else { return };
         let (mut counting, mut failures) = (Failures::default(), Failures::default());
+        let mut freeing = Failures::default();
         loop {
             // Counting comes first: what retention drops uncounted is a gap.
             let (counted, view) = (self.count().await, self.region.view());
@@ -150,6 +151,7 @@ impl CloudTrail {
                 self.with_store(move |store| Ok((store.maintain(round), store.has_damage())));
             let (result, has_damage) =
                 maintaining.await.unwrap_or_else(|error| (Err(error), false));
+            freeing.note("free space", self.keep_floor(round).await);
             self.record_incidents().await;
             gauge!("keystead_audit_damaged")
                 .set(u8::from(has_damage || self.has_seen_damage.load(Ordering::Relaxed)));

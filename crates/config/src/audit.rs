@@ -25,6 +25,7 @@ pub struct AuditConfig {
     pub keep_for: Duration,
     pub keep_changes_for: Duration,
     pub drops_at_limit: bool,
+    pub drops_for_space: bool,
     pub syncs_before_reply: bool,
     pub delivery: Option<(S3Location, Duration)>,
 }
@@ -55,9 +56,18 @@ impl AuditConfig {
         })
     }
 
-    pub(crate) fn warning(&self) -> Option<String> {
-        (self.regular_file().is_some() && self.rotation.is_none())
-            .then(|| UNBOUNDED_FILE_WARNING.to_owned())
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.regular_file().is_some() && self.rotation.is_none() {
+            warnings.push(UNBOUNDED_FILE_WARNING.to_owned());
+        }
+        if self.drops_for_space && !self.drops_at_limit {
+            warnings.push(
+                "audit.drop_for_space has no effect, because audit.when_full is \"stop\""
+                    .to_owned(),
+            );
+        }
+        warnings
     }
 
     /// Returns the configured size limit on a file system of this size.
@@ -100,6 +110,7 @@ pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
         keep_for,
         keep_changes_for,
         drops_at_limit: drops_at_limit.unwrap_or(true),
+        drops_for_space: read.flag("audit", "drop_for_space")?,
         syncs_before_reply: read.flag("audit", "sync_before_reply")?,
         delivery: read_delivery(read)?,
     })

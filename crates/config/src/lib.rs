@@ -195,7 +195,7 @@ impl Config {
         }
         warnings.extend(self.otlp.warnings());
         warnings.extend(self.fips.warning());
-        warnings.extend(self.audit.warning());
+        warnings.extend(self.audit.warnings());
         let unsafe_settings = self.security.unsafe_settings();
         warnings
             .extend(unsafe_settings.map(|off| format!("set {} = true: {}", off.setting, off.risk)));

@@ -162,6 +162,11 @@ pub const SETTINGS: &[Setting] = &[
         "when_full",
         "what happens at that limit: `drop_oldest` or `stop`; default: drop_oldest",
     ),
+    (
+        "audit",
+        "drop_for_space",
+        "drop the oldest records of requests when the disk is nearly full, even if S3 lacks them; default: false",
+    ),
     ("audit", "keep_for", "how long records are kept; default: 90d"),
     ("audit", "keep_changes_for", "how long records of changes are kept; default: 3650d"),
     (

@@ -21,6 +21,15 @@ conditions! {
 
     // The space of the audit trail.
 
+    /// At its rate of growth, the disk of the trail or of the data is full within two months.
+    DiskFillsUp: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
+    /// The node drops undelivered audit records for space, or will within two months.
+    AuditRecordsAtRisk: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
+    /// Within two months, the trail reaches the size limit at which the node stops.
+    AuditLimitNears: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
+    /// The node may not drop undelivered audit records when its disk is full.
+    DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
+
     // Clients and gateways.
 
     // What else expires.

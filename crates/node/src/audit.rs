@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, Sink, TrailOptions};
+use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, Sink, SpaceSettings, TrailOptions};
 use keystead_audit_store::{LogName, Retention, replace_file};
 use keystead_config::Config;
 use keystead_region::clock;
@@ -38,6 +38,11 @@ pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     };
     let opened = AuditTrail::open(TrailOptions {
         store: Some((dir, retention)),
+        space: Some(SpaceSettings {
+            data_dir: config.data_dir.clone(),
+            min_free_bytes: config.min_free_bytes,
+            drops_undelivered: audit.drops_for_space && audit.drops_at_limit,
+        }),
         node: Some(config.name.as_str().into()),
         plain_file: audit.plain_file.clone(),
         rotation: audit.rotation,

@@ -47,7 +47,10 @@ impl DiskGuard {
     /// Monitors the file system of this directory, and reserves some of its space.
     pub fn for_dir(folder: &Path, min_free: MinFreeSpace) -> Self {
         let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE_FILE)));
-        Self { reserve_file: reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
+        Self {
+            reserve_file: reserve,
+            ..Self::with_probe(move || DiskSpace::of_dir(&probed), min_free)
+        }
     }
 
     pub fn with_probe(
@@ -147,7 +150,8 @@ impl fmt::Debug for DiskGuard {
 }
 
 impl MinFreeSpace {
-    fn bytes(self, total: u64) -> u64 {
+    /// Returns the minimum on a file system of this size.
+    pub fn bytes(self, total: u64) -> u64 {
         match self {
             Self::Automatic => GIB.min(total / 20),
             Self::Bytes(bytes) => bytes,
@@ -155,10 +159,13 @@ impl MinFreeSpace {
     }
 }
 
-fn disk_space(folder: &Path) -> io::Result<DiskSpace> {
-    let stat = rustix::fs::statvfs(folder)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    Ok(DiskSpace { free_bytes: bytes(stat.f_bavail), total_bytes: bytes(stat.f_blocks) })
+impl DiskSpace {
+    /// Measures the file system of this directory.
+    pub fn of_dir(folder: &Path) -> io::Result<Self> {
+        let stat = rustix::fs::statvfs(folder)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+        Ok(Self { free_bytes: bytes(stat.f_bavail), total_bytes: bytes(stat.f_blocks) })
+    }
 }
 
 #[cfg(test)]
@@ -218,7 +225,7 @@ mod tests {
 
     #[test]
     fn measures_free_space_of_a_real_directory() {
-        let space = disk_space(Path::new("/")).unwrap();
+        let space = DiskSpace::of_dir(Path::new("/")).unwrap();
         assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes);
         assert!(
             DiskGuard::for_dir(Path::new("/absent"), MinFreeSpace::Bytes(0))

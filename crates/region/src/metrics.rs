@@ -58,7 +58,7 @@ fn describe_audit() {
     );
     describe_counter!(
         "keystead_audit_dropped_total",
-        "Audit records that retention has dropped, by reason (`age`, `size`)."
+        "Audit records that retention has dropped, by reason (`age`, `size`, `delivered`, `space`)."
     );
     describe_counter!(
         "keystead_audit_counted_total",
@@ -75,6 +75,8 @@ fn describe_audit() {
     // Prometheus sees the first increase only if the counter already exists.
     counter!("keystead_audit_dropped_total", "reason" => "age").increment(0);
     counter!("keystead_audit_dropped_total", "reason" => "size").increment(0);
+    counter!("keystead_audit_dropped_total", "reason" => "delivered").increment(0);
+    counter!("keystead_audit_dropped_total", "reason" => "space").increment(0);
     counter!("keystead_audit_counted_total").increment(0);
     counter!("keystead_audit_delivery_gaps_total").increment(0);
     counter!("keystead_audit_trees_restarted_total").increment(0);

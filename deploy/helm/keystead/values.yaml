@@ -150,6 +150,8 @@ audit:
   maxSize: ""
   # drop_oldest or stop.
   whenFull: ""
+  # Drop the oldest records of requests if the volume is nearly full, even if S3 lacks them. From 0.6.0 on.
+  dropForSpace: false
   # Such as 90d.
   keepFor: ""
   keepChangesFor: ""

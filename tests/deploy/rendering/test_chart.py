@@ -325,6 +325,11 @@ def test_the_audit_trail_fits_its_volume(volume, trail, file):
     assert (variables["max_size"], variables["rotate_at"]) == (trail, file)
 
 
+def test_records_are_dropped_for_space_only_on_request():
+    assert "drop_for_space" not in audit_variables(render())
+    assert audit_variables(render(audit={"dropForSpace": True}))["drop_for_space"] == "true"
+
+
 def test_env_replaces_an_audit_setting():
     chart = render(env=[{"name": "KEYSTEAD_AUDIT_ROTATE_KEEP", "value": "9"}])
     assert audit_variables(chart)["rotate_keep"] == "9"

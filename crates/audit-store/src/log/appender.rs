@@ -203,6 +203,12 @@ impl Appender {
         }
     }
 
+    pub fn close_if_larger(&mut self, bytes: u64) {
+        if self.open.as_ref().is_some_and(|open| open.bytes > bytes) {
+            self.queue_entry(false, true);
+        }
+    }
+
     pub fn close_if_older(&mut self, time: u64) {
         let earliest = self.open.as_ref().map(|open| open.writer.segment.contents().span.earliest);
         if earliest.is_some_and(|earliest| earliest < time) {

@@ -184,6 +184,11 @@ impl Log {
         lock(&self.appender).close_if_older(time);
     }
 
+    /// Ends the open segment if its records take more than `bytes`.
+    pub(crate) fn close_if_larger(&self, bytes: u64) {
+        lock(&self.appender).close_if_larger(bytes);
+    }
+
     pub(crate) fn has_closed_unfinished_segment(&self) -> bool {
         !lock(&self.appender).queue.is_empty()
     }

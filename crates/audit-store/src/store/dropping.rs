@@ -37,7 +37,7 @@ impl Store {
                 DropReason::Age => {
                     latest < now.saturating_sub(self.retention.keep_for(log)) && !is_counting
                 }
-                DropReason::Size => self.is_too_large(log),
+                _ => self.is_too_large(log),
             };
             loop {
                 let candidates = stores
@@ -73,7 +73,7 @@ impl Store {
 
     /// Returns the next segment to drop, with the time of its latest record. If it has none, or that is
     /// unknown, a later segment's time stands in.
-    fn oldest(&self, log: LogName) -> Option<(u64, Arc<Segment>)> {
+    pub(super) fn oldest(&self, log: LogName) -> Option<(u64, Arc<Segment>)> {
         let segments = self.log(log).own_segments();
         let mut spans = segments.iter().map(|segment| segment.run().span);
         let known = spans.find(|span| !span.is_empty() && span.latest < u64::MAX);
@@ -84,7 +84,7 @@ impl Store {
     }
 
     /// Afterwards the segment is gone, or counts as damaged.
-    fn drop_segment(
+    pub(super) fn drop_segment(
         &self,
         (log, segment): (&Log, &Arc<Segment>),
         (reason, now): (DropReason, u64),

@@ -3,6 +3,7 @@
 mod changes;
 mod dropping;
 mod duplicates;
+mod floor;
 mod holdings;
 mod inheritance;
 mod maintenance;
@@ -28,6 +29,7 @@ use crate::retention::{Dropped, Retention};
 use crate::segment::Segment;
 
 pub use changes::ChangeLines;
+pub use floor::{DeliveredRecords, Expendable};
 pub use inheritance::TrailFile;
 pub use maintenance::{ClusterStage, Round};
 pub use signing::Anchor;

@@ -2,6 +2,7 @@
 
 mod alterations;
 mod fixture;
+mod floor;
 mod restarts;
 mod searches;
 mod tallies;

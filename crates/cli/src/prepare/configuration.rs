@@ -72,6 +72,7 @@ operations = ":9472"
 
 fn audit_section(kit: &Kit) -> String {
     let mut text = "\n[audit]\ndirectory = \"/var/log/keystead/trail\"\n".to_owned();
+    text.push_str(&self_maintenance(kit, "drop_for_space"));
     if let Some(bucket) = &kit.buckets.audit {
         let bucket = quoted(bucket);
         text.push_str(&format!("deliver_to = {bucket}\ndeliver_every = \"1m\"\n{}", store(kit)));

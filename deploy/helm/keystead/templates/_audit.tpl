@@ -21,7 +21,7 @@ true
 {{- end -}}
 
 {{/*
-The settings of [audit] that 0.3.0 added, as variables. Earlier programs ignore unknown variables, but do
+The settings of [audit] that came with 0.3.0 or later, as variables. Earlier programs ignore unknown variables, but do
 not start with unknown settings in keystead.toml.
 
 Sizes follow storage.audit and not the file system, which some volumes share with their machine. The trail
@@ -37,6 +37,7 @@ gets 60 %, and each of the four plain files at most 1 %.
   "DIRECTORY" "/var/log/keystead/trail"
   "MAX_SIZE" $audit.maxSize
   "WHEN_FULL" $audit.whenFull
+  "DROP_FOR_SPACE" $audit.dropForSpace
   "KEEP_FOR" $audit.keepFor
   "KEEP_CHANGES_FOR" $audit.keepChangesFor
   "SYNC_BEFORE_REPLY" $audit.syncBeforeReply

@@ -4,6 +4,7 @@
 //! The caller adds this member's name, and drops the advice of development nodes and drills.
 
 mod certificates;
+mod space;
 
 use keystead_health::Finding;
 use keystead_types::UnixMillis;
@@ -40,6 +41,7 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     // Data that was set aside.
 
     // The space of the audit trail.
+    found.extend(space::on_disk(facts));
 
     found
 }

@@ -1,0 +1,39 @@
+//! How much space the trail leaves free on its disk.
+
+const MAX_MARGIN: u64 = 512 << 20;
+const MIN_OPEN_SEGMENT: u64 = 64 << 10;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Floor {
+    /// The size of the file system.
+    pub disk_bytes: u64,
+    /// `storage.min_free` if the data directory is on the same file system, and otherwise 0.
+    pub for_database: u64,
+    pub drops_undelivered: bool,
+}
+
+impl Floor {
+    pub fn bytes(self) -> u64 {
+        self.for_database.saturating_add(self.margin())
+    }
+
+    /// Returns the room for what is written between two drops. Without `audit.drop_for_space`, a node
+    /// keeps even delivered records until it is about to fail.
+    pub fn margin(self) -> u64 {
+        let margin = MAX_MARGIN.min(self.disk_bytes / 20);
+        if self.drops_undelivered { margin } else { margin / 8 }
+    }
+
+    /// Packing writes a second copy of a segment, which must fit into the margin.
+    pub fn max_open_segment(self) -> u64 {
+        MIN_OPEN_SEGMENT.max(self.margin() / 4)
+    }
+
+    /// If the database would lack space even without the expendable records, they are not given up
+    /// for it. The trail then keeps only its own margin, so that the node still decrypts.
+    pub fn bytes_to_drop(self, free_bytes: u64, expendable_bytes: u64) -> u64 {
+        let helps_database = free_bytes.saturating_add(expendable_bytes) > self.for_database;
+        let wanted = if helps_database { self.bytes() } else { self.margin() };
+        wanted.saturating_sub(free_bytes)
+    }
+}

@@ -1,0 +1,124 @@
+//! Keeps a floor of free space on the disk of the trail, and foresees when space runs out.
+
+mod floor;
+mod forecast;
+mod growth;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use keystead_audit::SpaceSettings;
+use keystead_audit_store::{DeliveredRecords, Expendable, Round, Span, Store};
+use keystead_raft::{DiskSpace, MinFreeSpace};
+use keystead_types::UnixMillis;
+
+use crate::service::CloudTrail;
+use floor::Floor;
+use forecast::Usage;
+use growth::Growth;
+
+pub use forecast::{Shortage, ShortageKind};
+
+impl CloudTrail {
+    /// Drops records of requests if the disk has less free space than the floor.
+    pub(crate) async fn keep_floor(&self, round: Round) -> io::Result<()> {
+        let Some(settings) = self.trail.space_settings().cloned() else { return Ok(()) };
+        let expendable = self.expendable(self.store()?, &settings);
+        // S3 does not bring back the usage counts of records that were dropped uncounted.
+        let has_delivered = !expendable.delivered.is_empty() && !round.is_counting;
+        if !has_delivered && !expendable.includes_undelivered {
+            return Ok(());
+        }
+        self.with_store(move |store| {
+            let prepared = store.prepare_for_full_disk();
+            let disk = DiskSpace::of_dir(store.dir())?;
+            let floor = floor_of(store, disk, &settings)?;
+            if disk.free_bytes >= floor.bytes() {
+                return prepared;
+            }
+            store.close_requests_above(floor.max_open_segment());
+            let expendable_bytes = if expendable.includes_undelivered {
+                store.request_bytes()
+            } else {
+                store.delivered_bytes(&expendable)
+            };
+            let bytes = floor.bytes_to_drop(disk.free_bytes, expendable_bytes);
+            store.drop_for_space(bytes, &expendable, round.now)
+        })
+        .await
+    }
+
+    /// Returns what runs out of space within two months. It reads the disk, and once a day it adds
+    /// to the measurements from which the rates of growth come.
+    pub fn foresee_shortages(&self, now: UnixMillis) -> io::Result<Vec<Shortage>> {
+        let Some(settings) = self.trail.space_settings() else { return Ok(Vec::new()) };
+        let store = self.store()?;
+        let expendable = self.expendable(store, settings);
+        let disk = DiskSpace::of_dir(store.dir())?;
+        let mut data_disk = None;
+        if !is_same_disk(store.dir(), &settings.data_dir)? {
+            let space = DiskSpace::of_dir(&settings.data_dir)?;
+            data_disk = Some((space, min_free(space, settings)));
+        }
+        let usage = Usage {
+            disk,
+            floor: floor_of(store, disk, settings)?,
+            data_disk,
+            trail_bytes: store.bytes_on_disk(),
+            request_bytes: store.request_bytes(),
+            delivered_bytes: store.delivered_bytes(&expendable),
+            steady_request_bytes: store.steady_request_bytes(now.seconds()),
+            max_bytes: store.retention().max_bytes,
+            stops_at_limit: !store.retention().drops_at_limit,
+        };
+        let mut growth = Growth::read(store.dir());
+        if growth.add_if_due(usage.to_sample(now.seconds())) {
+            // A full disk must not hide the answer. The next call tries again.
+            let _ = growth.save(store.dir());
+        }
+        Ok(usage.shortages(&growth))
+    }
+
+    fn expendable(&self, store: &Store, settings: &SpaceSettings) -> Expendable {
+        let mut expendable = Expendable {
+            includes_undelivered: settings.drops_undelivered,
+            ..Expendable::default()
+        };
+        // Only a node that knows the bucket can read the records back.
+        if !self.delivers() || !store.retention().drops_at_limit {
+            return expendable;
+        }
+        let view = self.region.view();
+        let audit = view.audit();
+        for delivery in audit.trails().filter_map(|trail| audit.delivery(&trail.origin)) {
+            let records = DeliveredRecords {
+                numbers: delivery.first..delivery.end,
+                skipped: Span { earliest: delivery.skipped_since, latest: delivery.skipped_until },
+            };
+            expendable.delivered.insert(delivery.origin.clone(), records);
+        }
+        expendable
+    }
+}
+
+fn floor_of(store: &Store, disk: DiskSpace, settings: &SpaceSettings) -> io::Result<Floor> {
+    // Some file systems report neither a size nor free space. Those get no floor.
+    let has_database = disk.total_bytes > 0 && is_same_disk(store.dir(), &settings.data_dir)?;
+    Ok(Floor {
+        disk_bytes: disk.total_bytes,
+        for_database: if has_database { min_free(disk, settings) } else { 0 },
+        drops_undelivered: settings.drops_undelivered,
+    })
+}
+
+/// Returns the free space below which Raft refuses changes.
+fn min_free(disk: DiskSpace, settings: &SpaceSettings) -> u64 {
+    settings.min_free_bytes.unwrap_or_else(|| MinFreeSpace::Automatic.bytes(disk.total_bytes))
+}
+
+fn is_same_disk(one: &Path, other: &Path) -> io::Result<bool> {
+    Ok(one.metadata()?.dev() == other.metadata()?.dev())
+}
