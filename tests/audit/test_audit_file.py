@@ -12,6 +12,7 @@ import subprocess
 import pytest
 import urllib3
 from botocore.exceptions import ClientError
+from support import health
 from support.audit_trail import add_account, exported, output, request_id, started, used_by_release
 from support.expect import refused
 from support.node import OTHER_ACCOUNT, Server, eventually, serving
@@ -178,9 +179,11 @@ def test_a_node_stops_at_the_limit_until_it_is_raised(tmp_path):
             return not server.is_ready
 
         eventually(stays_stopped, 30, server.output)
+        health.see(server, "AuditLimitNears")
         output(server.run("status"))
     server.settings["audit"]["max_size"] = "100MiB"
     with started(server):
+        health.see_end(server, "AuditLimitNears")
         answered.append(use(server.client(), key))
         assert found(server, "--operation", "Encrypt", "--result", "success") == answered
         assert found(server, "--operation", "DropAuditRecords") == []

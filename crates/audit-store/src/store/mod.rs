@@ -146,9 +146,13 @@ impl Store {
         store.find_inherited().map(|_| store)
     }
 
+    /// Returns the size at which a segment is closed and packed.
+    pub fn segment_bytes(retention: &Retention) -> u64 {
+        (retention.max_bytes / SEGMENTS_PER_STORE).clamp(SEGMENT_BYTES.start, SEGMENT_BYTES.end)
+    }
+
     fn load(dir: &Path, retention: Retention) -> io::Result<Self> {
-        let segment_bytes = retention.max_bytes / SEGMENTS_PER_STORE;
-        let segment_bytes = segment_bytes.clamp(SEGMENT_BYTES.start, SEGMENT_BYTES.end);
+        let segment_bytes = Self::segment_bytes(&retention);
         let [earlier, requests, changes] =
             LogName::ALL.map(|name| Log::load(dir, name, segment_bytes));
         Ok(Self {

@@ -44,6 +44,7 @@ pub(super) struct Usage {
     /// The size at which requests expire as fast as they arrive.
     pub steady_request_bytes: u64,
     pub max_bytes: u64,
+    pub segment_bytes: u64,
     pub stops_at_limit: bool,
 }
 
@@ -82,7 +83,9 @@ impl Usage {
         if self.stops_at_limit {
             let of_trail =
                 Trend { unbounded: growth.bytes_per_day(|sample| sample.changes), ..trend };
-            found.extend(of_trail.uses_up(below_limit, ShortageKind::SizeLimit));
+            // The trail swings by one unpacked segment, and the node stops at the top of that swing.
+            let room = below_limit.saturating_sub(self.segment_bytes);
+            found.extend(of_trail.uses_up(room, ShortageKind::SizeLimit));
         }
         if let Some((disk, min_free)) = self.data_disk.filter(|(disk, _)| disk.total_bytes > 0) {
             let unbounded = growth.bytes_per_day(|sample| sample.data_disk);

@@ -72,6 +72,7 @@ impl CloudTrail {
             delivered_bytes: store.delivered_bytes(&expendable),
             steady_request_bytes: store.steady_request_bytes(now.seconds()),
             max_bytes: store.retention().max_bytes,
+            segment_bytes: Store::segment_bytes(store.retention()),
             stops_at_limit: !store.retention().drops_at_limit,
         };
         let mut growth = Growth::read(store.dir());

@@ -23,6 +23,7 @@ fn disk(other_files: u64, requests: u64) -> Usage {
         delivered_bytes: 0,
         steady_request_bytes: 1000 * GIB,
         max_bytes: 1000 * GIB,
+        segment_bytes: 64 << 20,
         stops_at_limit: false,
     }
 }
