@@ -5,7 +5,7 @@ import time
 
 import urllib3
 from support.cluster import running
-from support.node import eventually
+from support.node import ACCOUNT, eventually
 from support.people import new_user
 from support.policies import allow
 from support.sealing import add, seal_file, seals, tell
@@ -61,7 +61,7 @@ def test_the_report_says_how_to_remove_the_seal_of_the_lost_site(tmp_path):
 
 def test_the_owners_of_transit_tokens_are_listed_beforehand(tmp_path):
     backup = tmp_path / "backup"
-    with running(size=1) as cluster:
+    with running({"transit": {"account": ACCOUNT}}, size=1) as cluster:
         [node] = cluster.nodes
         user = new_user(node, allow("kms:GenerateRandom"))
         vault = Vault(node.endpoint, lasting_token(node, user), node.authority)
