@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failure};
+use super::owner::{BackupOwner, file_names};
 use crate::restore_check::encode_samples;
 use crate::retention::{Candidate, RetentionRule, Selection};
 use crate::schedule::{SAMPLES_EXTENSION, Schedule};
@@ -142,7 +143,9 @@ impl Series for Backups<'_> {
 fn create_backup(folder: &BackupDir, region: &RegionServer, view: &View) -> io::Result<PathBuf> {
     let BackupDir { schedule, owner } = folder;
     fs::create_dir_all(&schedule.dir)?;
-    let path = schedule.dir.join(owner.backup_name(clock::now()));
+    let name = owner.backup_name(clock::now());
+    remove_abandoned_drafts(&schedule.dir, owner, &name);
+    let path = schedule.dir.join(name);
     if fs::symlink_metadata(&path).is_ok() {
         return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
     }
@@ -154,6 +157,20 @@ fn create_backup(folder: &BackupDir, region: &RegionServer, view: &View) -> io::
     }
     tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
     Ok(path)
+}
+
+/// Removes the partial backups that crashes have left. If that fails, the next backup tries again.
+pub(super) fn remove_abandoned_drafts(dir: &Path, owner: &BackupOwner, newest: &str) {
+    for draft in file_names(dir).unwrap_or_default() {
+        let Some((stem, PARTIAL_EXTENSION)) = draft.rsplit_once('.') else { continue };
+        let name = format!("{stem}.backup");
+        let path = dir.join(&name);
+        // A backup without its samples would count as verified.
+        if owner.is_long_before(&name, newest) && matches!(path.try_exists(), Ok(false)) {
+            drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
+            drop(fs::remove_file(dir.join(&draft)));
+        }
+    }
 }
 
 /// Writes a backup, and a file of samples against which the test restore checks the keys.

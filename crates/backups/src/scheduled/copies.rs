@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use keystead_region::region::RegionServer;
-use keystead_storage::{ErrorKind, Storage};
+use keystead_storage::{DRAFT_SUFFIX, ErrorKind, Storage};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -58,10 +58,17 @@ pub(super) async fn keep_copies(
 }
 
 impl Copies<'_> {
-    async fn list(&self, owner: &BackupOwner) -> io::Result<CopyListing> {
+    /// Also removes the partial copies that crashes have left long before the backup `newest`.
+    async fn list(&self, owner: &BackupOwner, newest: &str) -> io::Result<CopyListing> {
         let mut listing = CopyListing::default();
         let mut may_read = true;
         for name in self.storage.files("").await? {
+            // A directory names a partial copy `BACKUP.RANDOM.part`.
+            let draft = name.strip_suffix(DRAFT_SUFFIX).and_then(|rest| rest.rsplit_once('.'));
+            if draft.is_some_and(|(backup, _)| owner.is_long_before(backup, newest)) {
+                // If this fails, the next copy tries again.
+                let _ = self.storage.remove(&name).await;
+            }
             if !owner.is_backup_name(&name) {
                 continue;
             }
@@ -86,7 +93,7 @@ impl Copies<'_> {
     /// Returns the name of the copy, which may have been there before.
     async fn copy(&mut self, owner: &BackupOwner, original: &str) -> io::Result<String> {
         if !std::mem::take(&mut self.repeats_upload) {
-            self.listing = self.list(owner).await?;
+            self.listing = self.list(owner, original).await?;
         }
         let target = owner.name_of_copy(original);
         let CopyListing { owned, possibly_owned, foreign, .. } = &mut self.listing;

@@ -84,6 +84,15 @@ impl BackupOwner {
         parse_name(&self.region, name).is_some()
     }
 
+    /// Whether this cluster began the backup `name` over a day before the backup `newest`. A partial
+    /// file of it is then left from a crash, and no member still writes to it.
+    pub fn is_long_before(&self, name: &str, newest: &str) -> bool {
+        let day = Duration::from_millis(UnixMillis::DAY_MS);
+        let times = parse_creation_time(name).zip(parse_creation_time(newest));
+        self.identify_writer(name, None) == WrittenBy::ThisCluster
+            && times.is_some_and(|(begun, newest)| begun + day < newest)
+    }
+
     /// Whether the name says that another node wrote the backup.
     pub fn is_from_other_node(&self, name: &str) -> bool {
         let writer = parse_name(&self.region, name).and_then(|name| name.writer);

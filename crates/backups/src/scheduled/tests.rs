@@ -10,9 +10,11 @@ use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::region::RegionServer;
 use keystead_storage::testkit::{Faults, MemoryStore, Refusal};
 use keystead_storage::{ErrorKind, Operation};
+use keystead_types::{Incarnation, UnixMillis};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
+use super::backups::remove_abandoned_drafts;
 use super::copies::keep_copies;
 use super::owner::BackupOwner;
 use crate::destination::CopyDestination;
@@ -126,4 +128,29 @@ async fn a_hidden_copy_is_reported_and_written_again() {
     assert!(copying.place.status().failure.unwrap().contains("vanished"));
     wait(11).await;
     copying.assert_has_only(&name);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_old_partial_files_of_this_cluster_are_removed() {
+    let mut copying = Copying::start().await;
+    let view = copying.server.view();
+    let owner = BackupOwner::from_view(&view, copying.server.node().id()).unwrap();
+    let stranger = BackupOwner { incarnation: Incarnation(77), ..owner.clone() };
+    let earlier = UnixMillis(view.clock().0 - 2 * UnixMillis::DAY_MS);
+    let names = [
+        owner.backup_name(earlier),
+        owner.backup_name(view.clock()),
+        stranger.backup_name(earlier),
+    ];
+    let drafts = names.each_ref().map(|name| copying.dir.path().join(name).with_extension("part"));
+    let copies = names.map(|name| format!("{name}.1f.part"));
+    for (draft, copy) in drafts.iter().zip(&copies) {
+        std::fs::write(draft, "half").unwrap();
+        copying.store.put(copy, "half");
+    }
+
+    let newest = copying.back_up(5).await;
+    remove_abandoned_drafts(copying.dir.path(), &owner, &newest);
+    assert_eq!(drafts.map(|draft| draft.exists()), [false, true, true]);
+    assert_eq!(copies.map(|copy| copying.store.get(&copy).is_some()), [false, true, true]);
 }
