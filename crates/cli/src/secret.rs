@@ -98,9 +98,13 @@ impl SecretArguments {
 
 /// Hardens the process to protect the secrets in its memory. Failures are only logged.
 pub fn harden_process() {
-    for failure in keystead_crypto::memory::harden_process() {
-        tracing::warn!(%failure, "this process could not be hardened");
-    }
+    // A second attempt would fail, because a hardened process cannot write its own files in /proc.
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        for failure in keystead_crypto::memory::harden_process() {
+            tracing::warn!(%failure, "this process could not be hardened");
+        }
+    });
 }
 
 /// Prints a line with secrets redacted. Uses standard error, as standard output may go to a file.
