@@ -22,6 +22,7 @@ pub mod redact;
 mod redacted_config;
 mod seals;
 mod settings;
+pub mod shared;
 #[cfg(test)]
 mod tests;
 mod timings;
@@ -124,6 +125,8 @@ pub struct Config {
     pub outbound_proxy: Option<OutboundProxy>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
+    /// The settings that the node reports to its cluster.
+    pub shared: shared::SharedSettings,
 }
 
 /// The settings of the admin listener for remote operators.
@@ -284,6 +287,7 @@ impl Config {
             otlp: otlp::read_otlp(&read)?,
             outbound_proxy: outbound::read_proxy(&read)?,
             external: ExternalConfig::read(&read)?,
+            shared: shared::of_table(read.table()),
         })
     }
 }

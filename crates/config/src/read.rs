@@ -46,6 +46,11 @@ impl SettingsReader {
         Ok(Self(table))
     }
 
+    /// Returns all settings, with the variables applied.
+    pub fn table(&self) -> &Table {
+        &self.0
+    }
+
     fn get(&self, section: &str, name: &str) -> Option<&Value> {
         if section.is_empty() { self.0.get(name) } else { self.0.get(section)?.get(name) }
     }

@@ -1,4 +1,4 @@
-//! The names and descriptions of all settings.
+//! The names and descriptions of all settings. Each also needs a class in `shared/classes.rs`.
 
 use super::read::Setting;
 

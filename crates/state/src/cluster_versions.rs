@@ -65,6 +65,8 @@ pub const OPERATORS_VERSION: u32 = 12;
 pub const TRANSIT_VERSION: u32 = 12;
 /// From this cluster version, the state has stored keys, and the certificates of KMIP clients.
 pub const STORED_KEYS_VERSION: u32 = 12;
+/// From this cluster version, the state records the members' machines and settings.
+pub const SETUP_VERSION: u32 = 13;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;

@@ -61,6 +61,8 @@ pub(crate) const TOKEN: u8 = 0x3B;
 pub(crate) const MOUNT: u8 = 0x3C;
 pub(crate) const STORED_KEY: u8 = 0x3D;
 pub(crate) const KMIP_CLIENT: u8 = 0x3E;
+// From cluster version 13.
+pub(crate) const SETUP: u8 = 0x47;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]

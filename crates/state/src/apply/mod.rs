@@ -26,6 +26,7 @@ mod request_results;
 mod root_of_trust;
 mod rotation;
 mod salvage;
+mod setup;
 mod stored_keys;
 mod tags;
 mod tokens;
@@ -190,6 +191,8 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ConfirmTime(op) => clock::confirm(next, op),
         Operation::ChooseHistory(op) => lineage::choose_history(next, op),
         Operation::RecordDrill(_) => cluster::record_drill(next),
+        Operation::RecordMachine(op) => setup::record_machine(next, op),
+        Operation::AcceptSettings(_) => setup::accept_settings(next),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),
         Operation::SetStrictArchive(op) => archive::set_strict(next, op),

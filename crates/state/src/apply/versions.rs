@@ -9,8 +9,8 @@ use crate::cluster_versions::{
     CLOCK_LEAP_VERSION, CONCURRENT_TAGS_VERSION, DRILL_VERSION, FAILOVER_VERSION, FIRST_VERSION,
     IAM_CONDITIONS_VERSION, IAM_LAST_USED_VERSION, KEY_STORES_VERSION, LINEAGE_VERSION,
     NAMED_KEYS_VERSION, OPERATORS_VERSION, PBKDF2_VERSION, RETIRED_MATERIAL_VERSION,
-    SALVAGE_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION,
-    VAULT_MATERIAL_VERSION,
+    SALVAGE_VERSION, SETUP_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION, TRAILS_VERSION,
+    TRANSIT_VERSION, VAULT_MATERIAL_VERSION,
 };
 use crate::model::aws_policies::{SECURITY_AUDIT, SECURITY_AUDIT_VERSION};
 use crate::proto::command::Operation;
@@ -42,6 +42,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateKey(op) if !op.alias.is_empty() => NAMED_KEYS_VERSION,
         Operation::AddVaultVersions(_) => VAULT_MATERIAL_VERSION,
         Operation::RecordDrill(_) => DRILL_VERSION,
+        Operation::RecordMachine(_) | Operation::AcceptSettings(_) => SETUP_VERSION,
         Operation::AcknowledgeGap(_) => ACKNOWLEDGED_GAPS_VERSION,
         Operation::ChooseHistory(_) => LINEAGE_VERSION,
         Operation::SetOperatorExcluded(_)

@@ -18,7 +18,7 @@ use crate::usage::UsageCounts;
 use crate::{proto, rows};
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-pub(super) const KINDS: [RecordKind; 40] = [
+pub(super) const KINDS: [RecordKind; 41] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -550,5 +550,12 @@ pub(super) const KINDS: [RecordKind; 40] = [
             into.add_kmip_client(client.fingerprint[..].try_into().ok()?, client);
             Some(())
         }),
+    },
+    RecordKind {
+        tag: rows::SETUP,
+        name: "setup",
+        subject: Subject::Bookkeeping,
+        rows: |view| to_rows(view.setup(), |_| vec![rows::SETUP], Message::encode_to_vec),
+        load: Some(|into, _, value| decode(value).map(|record| into.put_setup(record))),
     },
 ];

@@ -7,6 +7,7 @@ mod keys;
 mod lineage;
 mod operators;
 mod regions;
+mod setup;
 mod stored_keys;
 mod strict_archive;
 mod transit;

@@ -33,7 +33,7 @@ use crate::model::{
     StoredCa, WrappedRootKey,
 };
 use crate::operators::Operators;
-use crate::proto::{KmipClientRecord, MountRecord};
+use crate::proto::{KmipClientRecord, MountRecord, SetupRecord};
 use crate::request_results::ResultChunk;
 use crate::stored_keys::StoredKeys;
 use crate::strict_archive::StrictArchive;
@@ -74,6 +74,7 @@ pub struct View {
     pub(crate) erasures: Erasures,
     pub(crate) audit: Audit,
     pub(crate) strict_archive: StrictArchive,
+    pub(crate) setup: Option<Arc<SetupRecord>>,
     pub(crate) lineage: Lineage,
     pub(crate) operators: Operators,
     pub(crate) forwarded_calls: ForwardedCalls,
@@ -223,6 +224,11 @@ impl View {
 
     pub fn strict_archive(&self) -> &StrictArchive {
         &self.strict_archive
+    }
+
+    /// Returns the cluster's machines and settings, once a member has reported its own.
+    pub fn setup(&self) -> Option<&SetupRecord> {
+        self.setup.as_deref()
     }
 
     pub fn operators(&self) -> &Operators {

@@ -35,6 +35,7 @@ mod roles;
 mod rotation;
 mod salvage;
 mod services;
+mod setup;
 mod stored_keys;
 mod strict_archive;
 mod tokens;

@@ -1,0 +1,85 @@
+//! Records the members' machines, and derives the cluster's settings from theirs.
+//!
+//! The cluster gains a setting when a majority has it. It changes or loses one only when a member has
+//! changed its own, or an operator accepts that. So new machines cannot make it forget anything.
+
+use std::collections::BTreeSet;
+
+use keystead_types::NodeId;
+
+use super::{OpResult, done};
+use crate::cluster_versions::SETUP_VERSION;
+use crate::proto::{Reason, RecordMachine, SetupRecord};
+use crate::transition::Transition;
+
+pub(super) fn record_machine(next: &mut Transition<'_>, op: &RecordMachine) -> OpResult {
+    let mut record = current(next)?;
+    let mut machine = op.machine.clone().ok_or(Reason::Malformed)?;
+    let mut edited = BTreeSet::new();
+    machine.accepted.clear();
+    if let Some(earlier) = record.machine(NodeId(machine.node_id)) {
+        edited.extend(earlier.settings.keys().chain(machine.settings.keys()).cloned());
+        edited.retain(|name: &String| earlier.settings.get(name) != machine.settings.get(name));
+        machine.accepted.clone_from(&earlier.accepted);
+        machine.accepted.retain(|name| !edited.contains(name));
+    }
+    record
+        .machines
+        .retain(|other| other.node_id != machine.node_id && op.members.contains(&other.node_id));
+    record.machines.push(machine);
+    record.machines.sort_by_key(|machine| machine.node_id);
+    for name in disputed_settings(&record) {
+        if edited.contains(&name) || !record.settings.contains_key(&name) {
+            follow_majority(&mut record, &name, op.members.len());
+        }
+    }
+    store(next, record)
+}
+
+pub(super) fn accept_settings(next: &mut Transition<'_>) -> OpResult {
+    let mut record = current(next)?;
+    let members = record.machines.len();
+    for name in disputed_settings(&record) {
+        follow_majority(&mut record, &name, members);
+    }
+    let mut machines = std::mem::take(&mut record.machines);
+    for machine in &mut machines {
+        machine.accepted = Vec::from_iter(record.differences(&machine.settings));
+    }
+    store(next, SetupRecord { machines, ..record })
+}
+
+fn current(next: &Transition<'_>) -> Result<SetupRecord, Reason> {
+    if next.view.cluster_version() < SETUP_VERSION {
+        return Err(Reason::Malformed);
+    }
+    Ok(next.view.setup().cloned().unwrap_or_default())
+}
+
+fn store(next: &mut Transition<'_>, mut record: SetupRecord) -> OpResult {
+    record.changed_at = next.index();
+    next.put_setup(record);
+    Ok(done())
+}
+
+fn disputed_settings(record: &SetupRecord) -> BTreeSet<String> {
+    record.machines.iter().flat_map(|machine| record.differences(&machine.settings)).collect()
+}
+
+/// Gives the cluster the value, or the lack of one, that more than half of its members have.
+fn follow_majority(record: &mut SetupRecord, name: &str, members: usize) {
+    let values = Vec::from_iter(record.machines.iter().map(|one| one.settings.get(name).cloned()));
+    let usual = values
+        .iter()
+        .find(|value| 2 * values.iter().filter(|other| other == value).count() > members);
+    let Some(usual) = usual else { return };
+    let earlier = match usual {
+        Some(value) => record.settings.insert(name.to_owned(), value.clone()),
+        None => record.settings.remove(name),
+    };
+    if earlier != *usual {
+        for machine in &mut record.machines {
+            machine.accepted.retain(|accepted| accepted != name);
+        }
+    }
+}
