@@ -69,7 +69,8 @@ class Namespaces(Site):
             machine.run(command, answers)
         if name not in self.servers:
             self.servers[name] = machine.serve(SERVICE)
-        if command.endswith(("--create", "--restore")):
+        has_joined = "The cluster has recorded" in self.last_output
+        if has_joined or command.endswith(("--create", "--restore")):
             self.await_nodes()
 
     def await_nodes(self):

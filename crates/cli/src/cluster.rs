@@ -32,8 +32,8 @@ use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_of_faults;
 use crate::{
-    cluster_creation, cluster_recovery, cluster_time, install, member_removal, prepare, repair,
-    salvage, seal,
+    cluster_creation, cluster_recovery, cluster_settings, cluster_time, install, member_removal,
+    prepare, repair, salvage, seal,
 };
 
 /// `keystead cluster`
@@ -86,6 +86,12 @@ pub enum ClusterCommand {
     ResetTime(cluster_time::TimeArguments),
     /// Show the members of the cluster.
     Status(ShowNodeArguments),
+    /// Show the machines and settings that the cluster has recorded, and where members differ.
+    Settings(ShowNodeArguments),
+    /// Write the cluster's harmless settings that this machine lacks into its configuration file.
+    AdoptSettings(ConfigArguments),
+    /// Accept the members' present settings, so that their differences are no longer reported.
+    AcceptSettings(NodeArguments),
     /// Promote a learner to voter.
     Promote(MemberArguments),
     /// Remove a member from the cluster, after copying its audit trail to another member.
@@ -177,6 +183,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Salvage(arguments) => salvage::run(arguments).await,
         ClusterCommand::ConfirmTime(arguments) => cluster_time::confirm_time(arguments).await,
         ClusterCommand::ResetTime(arguments) => cluster_time::reset_time(arguments).await,
+        ClusterCommand::Settings(arguments) => cluster_settings::show(&arguments).await,
+        ClusterCommand::AdoptSettings(config) => cluster_settings::adopt(&config).await,
+        ClusterCommand::AcceptSettings(node) => cluster_settings::accept(&node).await,
         ClusterCommand::Join(arguments) => join(arguments).await,
         ClusterCommand::Status(ShowNodeArguments { node, output }) => {
             print_status(&node, output).await

@@ -15,6 +15,7 @@ mod ca_rotation;
 mod cluster;
 mod cluster_creation;
 mod cluster_recovery;
+mod cluster_settings;
 mod cluster_time;
 mod completions_and_man;
 mod config_check;

@@ -133,6 +133,18 @@ fn missing_variables(mut variables: Variables, is_set: impl Fn(&str) -> bool) ->
     variables
 }
 
+/// Returns the variables that a node with this configuration gets: the service's, or else the caller's.
+pub fn variables_for(config: &Path) -> Result<Variables> {
+    let mut variables = if is_config_of_service(config) {
+        read_variables()?
+    } else {
+        let own = env::vars_os().map(|(name, value)| (name.into_string(), value.into_string()));
+        own.filter_map(|(name, value)| name.ok().zip(value.ok())).collect()
+    };
+    variables.retain(|name, value| name.starts_with("KEYSTEAD_") && !value.is_empty());
+    Ok(variables)
+}
+
 fn read_variables() -> Result<Variables> {
     match keystead_text_file::read(VARIABLES_FILE).map(Zeroizing::new) {
         Ok(text) => Ok(text.lines().filter_map(parse_line).collect()),

@@ -32,12 +32,18 @@ impl ConfigArguments {
         self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_CONFIG)))
     }
 
-    /// Sets up logging, hardens the process, and loads the configuration. For commands that handle
-    /// the root key. This may start the command again as the service's user, so call it first.
-    pub fn harden_and_load(&self) -> Result<Config> {
+    /// Fails if the default is another file than that of this machine's service.
+    pub fn refuse_other_default(&self) -> Result<()> {
         if self.config.is_none() {
             packaged_service::refuse_other_default(self.path())?;
         }
+        Ok(())
+    }
+
+    /// Sets up logging, hardens the process, and loads the configuration. For commands that handle
+    /// the root key. This may start the command again as the service's user, so call it first.
+    pub fn harden_and_load(&self) -> Result<Config> {
+        self.refuse_other_default()?;
         packaged_service::adopt_user_and_variables(self.path())?;
         logging::install(false);
         harden_process();

@@ -12,6 +12,11 @@ conditions! {
 
     // The setup that members share.
 
+    /// A member's settings differ from those of its cluster.
+    SettingsDiffer: Warning, Member, "docs/operate/shared-settings.md#when-members-differ";
+    /// The cluster had a setting that none of its present machines has, as after a restore.
+    SettingsLost: Warning, Member, "docs/operate/shared-settings.md#when-members-differ";
+
     // The certificates of nodes, operators and CAs.
 
     /// A certificate that the node serves expires soon, or has expired.

@@ -143,6 +143,7 @@ async fn run_node(
         %operations,
         "serving"
     );
+    tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), config.shared.clone()));
     if peers.is_some() {
         let seeds = config.cluster.seeds.clone();
         tokio::spawn(async move {

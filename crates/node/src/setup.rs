@@ -140,6 +140,7 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
         kms,
         maintenance,
         enrolment: Enrolment::new(config.cluster.learner),
+        is_adoptable: Some(keystead_config::shared::is_adoptable),
         audit_delivery,
     })
 }

@@ -20,6 +20,8 @@ pub struct RegionOptions {
     pub kms: KmsOptions,
     pub maintenance: MaintenanceSettings,
     pub enrolment: Enrolment,
+    /// Says by its name and value whether `keystead cluster adopt-settings` takes a setting.
+    pub is_adoptable: Option<fn(&str, &str) -> bool>,
     pub audit_delivery: Option<DeliveryOptions>,
 }
 
@@ -31,6 +33,7 @@ pub struct ServedRegion {
     pub kms: Kms,
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
+    pub(crate) is_adoptable: Option<fn(&str, &str) -> bool>,
     pub(crate) maintenance: MaintenanceSettings,
     pub(crate) prepared_seal_changes: PreparedChanges,
 }
@@ -41,7 +44,7 @@ impl ServedRegion {
         audit: Arc<AuditTrail>,
         options: RegionOptions,
     ) -> Arc<Self> {
-        let RegionOptions { kms, maintenance, enrolment, audit_delivery } = options;
+        let RegionOptions { kms, maintenance, enrolment, is_adoptable, audit_delivery } = options;
         server.archive = maintenance.archive.as_ref().map(archive::Archive::link);
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
         let exchange = PeerExchange::new(server.clone());
@@ -55,6 +58,7 @@ impl ServedRegion {
             kms,
             peer_exchange: exchange,
             enrolment,
+            is_adoptable,
             maintenance,
             prepared_seal_changes: prepared,
         })

@@ -54,6 +54,25 @@ def test_a_prepared_node_serves_and_no_repetition_changes_it():
         assert "the system's CAs" in created
 
 
+def test_the_unit_writes_backups_to_a_directory_and_the_site_comes_back_from_it():
+    with Machine() as machine:
+        machine.install("deb")
+        options = f"--region eu-central-1 --machines {machine.name} --backups /srv/copies --kmip"
+        machine.run(f"keystead cluster prepare prod {options} {TYPED}")
+        install = f"keystead cluster install prod/machines/* {TYPED}"
+        refusal = machine.run(f"if {install} --create 2>&1; then exit 1; fi")
+        assert "cannot write backups to /srv/copies" in refusal
+        machine.run(f"install -d -o keystead /srv/copies && {install} --create")
+        machine.run("keystead key create --alias first --profile prod/admin")
+        archived = "keystead backup schedule | grep LostWithSite.*no.change"
+        machine.run(f"timeout 60 sh -c 'until {archived}; do sleep 1; done'")
+
+        machine.run("systemctl stop keystead && rm -rf /var/{lib,log,backups}/keystead/*")
+        machine.run(f"{install} --restore --yes")
+        assert "alias/first" in machine.run("keystead key list --profile prod/admin")
+        machine.run(": </dev/tcp/127.0.0.1/5696")
+
+
 def test_a_kit_that_does_not_fit_its_cluster_does_no_harm():
     with Machine() as machine:
         machine.install("deb")

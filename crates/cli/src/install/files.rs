@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use keystead_config::shared;
 use keystead_types::UnixMillis;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -51,6 +52,9 @@ pub struct Restore {
 struct Record {
     kit_id: String,
     host: String,
+    /// All machines of the folder's kit. Release 0.5.0 did not record them.
+    #[serde(default)]
+    machines: Vec<String>,
     prepared_ms: u64,
     history: KitHistory,
     seal: KitSeal,
@@ -125,8 +129,13 @@ impl<'a> Plan<'a> {
             plan.update("s3-ca.pem", ca, |record| &record.s3_ca_digest)?;
         }
         plan.update_variables(folder)?;
-        plan.update(CONFIG_FILE, &folder.config, |record| &record.config_digest)?;
+        plan.update_config(&folder.config)?;
         Ok(plan)
+    }
+
+    /// Returns the member's present name, if the folder gives it another.
+    pub fn renamed_from(&self) -> Option<&str> {
+        self.earlier.as_ref().map(|one| one.host.as_str()).filter(|host| *host != self.record.host)
     }
 
     pub fn write(&self) -> Result<()> {
@@ -243,6 +252,40 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
+    /// Adopted settings are no edits, and go into the new file. A new name also goes into an edited one.
+    fn update_config(&mut self, text: &str) -> Result<()> {
+        let path = self.machine.config_dir.join(CONFIG_FILE);
+        let contents = read(&path)?.unwrap_or_default();
+        let present = String::from_utf8_lossy(&contents);
+        let original = shared::without_adopted(&present);
+        let is_unedited = self.earlier.as_ref().is_some_and(|earlier| {
+            original == text || digest(original.as_bytes()) == earlier.config_digest
+        });
+        let mut new = None;
+        if is_unedited && original != present {
+            new = shared::keep_adopted(&present, text);
+        }
+        if new.is_none() {
+            self.update(CONFIG_FILE, text, |record| &record.config_digest)?;
+        }
+        if let Some(earlier) = self.renamed_from().map(str::to_owned) {
+            let mut note = format!("This machine was {earlier}, and is now {}.", self.record.host);
+            if new.is_none() && !self.files.iter().any(|file| file.path == path) {
+                let renamed = shared::copy_identity(text, &present);
+                new = Some(renamed.with_context(|| format!("rename in {}", path.display()))?);
+                note.push_str(" Your edited file has the new name, address and seeds already.");
+            }
+            self.notes.push(note);
+            self.needs_restart = true;
+        }
+        if let Some(new) = new {
+            self.needs_restart |= new != present;
+            self.keep_copy(&path, &new)?;
+            self.add(path, new.as_bytes(), Readers::Everybody);
+        }
+        Ok(())
+    }
+
     /// Replaces a file unless the user has edited it, on the machine or in an earlier folder.
     fn update(&mut self, name: &str, text: &str, recorded: fn(&Record) -> &String) -> Result<()> {
         let path = self.machine.config_dir.join(name);
@@ -337,6 +380,7 @@ impl Record {
         Ok(Self {
             kit_id: secrets.kit_id.clone(),
             host: secrets.host.clone(),
+            machines: secrets.machines.clone(),
             prepared_ms: secrets.prepared_ms,
             history: secrets.history.clone(),
             seal: secrets.seal.clone(),
@@ -350,10 +394,17 @@ impl Record {
         })
     }
 
+    /// Whether the kit has dropped the machine's earlier name, and no other machine had the new one.
+    fn renames(&self, earlier: &Self) -> bool {
+        self.machines.contains(&self.host)
+            && !self.machines.contains(&earlier.host)
+            && !earlier.machines.contains(&self.host)
+    }
+
     /// Returns the earlier record if it is of the same node. Fails if this folder must not follow it.
     fn check_against(&self, earlier: Option<Self>, has_data: bool) -> Result<Option<Self>> {
         match earlier.filter(|earlier| earlier.kit_id == self.kit_id) {
-            Some(earlier) if earlier.host == self.host => {
+            Some(earlier) if earlier.host == self.host || (has_data && self.renames(&earlier)) => {
                 ensure!(
                     earlier.prepared_ms <= self.prepared_ms,
                     "this folder is from {}, and the machine has a newer one from {}",
@@ -363,7 +414,13 @@ impl Record {
                 Ok(Some(earlier))
             }
             Some(earlier) if has_data => {
-                bail!("this machine is {}, and the folder is for {}", earlier.host, self.host)
+                bail!(
+                    "this machine is {}, and the folder is for {}. To rename it, write the folders with \
+                     `keystead cluster prepare NEW-DIR --kit FILE --machines`, and list an unused \
+                     name in place of the old one",
+                    earlier.host,
+                    self.host
+                )
             }
             None if has_data => bail!(
                 "this machine has the data of a cluster to which this folder does not belong. To \
@@ -393,7 +450,7 @@ impl NewFile {
 }
 
 /// Refuses links: the service's user can create one here, and root must not copy its target.
-fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>> {
+pub fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>> {
     let name = path.display();
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let mut file = match rustix::fs::open(path, flags, Mode::empty()) {

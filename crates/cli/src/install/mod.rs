@@ -3,15 +3,17 @@
 //! A node without data only ever joins. It takes `--create` or `--restore` to give it data, and
 //! child processes do that, as the service's user.
 
+mod backup_directory;
 mod creation;
 mod files;
 mod other_machines;
 mod seals;
+mod settings;
 #[cfg(test)]
 mod tests;
 mod unit;
 
-use std::io::{Write, stdin, stdout};
+use std::io::{IsTerminal, Write, stdin, stdout};
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf, absolute};
 use std::process::{Command, Output, Stdio};
@@ -30,6 +32,7 @@ pub use self::files::installed_seal;
 use self::files::{Machine, Options, Plan, Restore, TPM_CREDENTIAL_FILE};
 use self::other_machines::Answer;
 use self::seals::StoredRoot;
+pub use self::settings::{adopt_settings, print_setup};
 use crate::output::print_escaped;
 use crate::packaged_service::{CONFIG_DIR, ServiceUser, VARIABLES_FILE, is_run_by_install};
 use crate::prepared::encrypted::Secret;
@@ -38,6 +41,7 @@ use crate::secret::{ask_secret, confirm, eprint_line, harden_process, require_te
 use crate::server::ConfigArguments;
 
 const UNCHANGED: &str = "nothing was changed";
+const ADOPT: &str = "run `sudo keystead cluster adopt-settings` and restart the service";
 
 /// Arguments of `keystead cluster install`.
 #[derive(Args)]
@@ -77,6 +81,7 @@ enum Task {
     Create(NewCluster),
     /// Root does not open a database that the service can write.
     ReadSeals,
+    ReadSetup,
 }
 
 struct Installation {
@@ -87,10 +92,10 @@ struct Installation {
 }
 
 pub async fn run(arguments: InstallArguments) -> Result<()> {
-    harden_process();
     if is_run_by_install() {
         return run_task().await;
     }
+    harden_process();
     let options = Options {
         restore: arguments.restore.then(|| Restore { from: arguments.from.clone() }),
         accepts_older_kit: arguments.accept_older_kit,
@@ -98,6 +103,15 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
     let installation = Installation::check(arguments).await.context(UNCHANGED)?;
     let Installation { folder, machine, .. } = &installation;
     let mut plan = Plan::new(machine, folder, &options).context(UNCHANGED)?;
+    if let Some(earlier) = plan.renamed_from() {
+        installation.check_new_name(earlier).context(UNCHANGED)?;
+    }
+    if let Some(directory) = &folder.secrets.backup_directory {
+        match backup_directory::check(directory, machine.user) {
+            Err(error) if machine.has_data => plan.notes.push(format!("warning: {error}.")),
+            checked => checked.context(UNCHANGED)?,
+        }
+    }
     if machine.has_data {
         plan.notes.push(installation.compare_seals().context(UNCHANGED)?);
     } else if installation.arguments.create && folder.secrets.is_from_kit {
@@ -108,10 +122,14 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
         confirm(installation.arguments.yes, "Create a new, empty cluster?")?;
     }
     plan.write()?;
+    if let Some(directory) = &folder.secrets.backup_directory {
+        backup_directory::allow_in_unit(directory)?;
+    }
     print_escaped(&format!("Installed the files of {} in {CONFIG_DIR}.", folder.secrets.host))?;
     plan.notes.iter().try_for_each(|note| print_escaped(note))?;
     if machine.has_data {
         warn_of_missing_seal_file()?;
+        plan.needs_restart |= installation.adopt_from_cluster()?;
         installation.finish_on_member(plan.needs_restart)?;
         return plan.finish();
     }
@@ -124,6 +142,7 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
         _ if installation.arguments.restore => installation.restore()?,
         _ => {}
     }
+    installation.adopt_from_cluster()?;
     if matches!(folder.secrets.role, Role::Drill { .. }) {
         print_escaped(&installation.compare_seals()?)?;
     }
@@ -140,6 +159,10 @@ async fn run_task() -> Result<()> {
     // The parser's error is dropped, because it could quote a secret.
     match serde_json::from_reader(stdin()).ok().context("read the task")? {
         Task::Create(cluster) => cluster.create(&config).await,
+        Task::ReadSetup => {
+            stdout().write_all(&settings::read_stored(&config)?)?;
+            Ok(stdout().flush()?)
+        }
         Task::ReadSeals => {
             let json = serde_json::to_string(&seals::read(&config.data_dir)?)?;
             Ok(writeln!(stdout(), "{json}")?)
@@ -187,6 +210,58 @@ impl Installation {
             has_data,
         };
         Ok(Self { arguments, folder, machine, others })
+    }
+
+    fn check_new_name(&self, earlier: &str) -> Result<()> {
+        let host = &self.folder.secrets.host;
+        if !self.arguments.skip_address_check {
+            return ensure_is_this_machine(host);
+        }
+        ensure!(
+            stdin().is_terminal(),
+            "this machine is {earlier}, and the folder is for {host}. To rename it with \
+             --skip-address-check, run this command at a terminal"
+        );
+        confirm(false, &format!("Rename this machine from {earlier} to {host}?"))
+    }
+
+    /// Gives a joining or restored node the cluster's settings before its first start. Returns whether
+    /// the configuration has changed.
+    fn adopt_from_cluster(&self) -> Result<bool> {
+        if matches!(self.folder.secrets.role, Role::Drill { .. }) {
+            return Ok(false);
+        }
+        let mut record = settings::of_members(&self.others);
+        if self.arguments.restore {
+            let output = self.delegate(&Task::ReadSetup)?;
+            if !output.status.success() {
+                print_escaped(&format!(
+                    "warning: the restored settings cannot be read. When the node serves, {ADOPT}."
+                ))?;
+                return Ok(false);
+            }
+            record = settings::decode(&output.stdout);
+        }
+        let Some(record) = record else {
+            if self.arguments.restore || self.others.iter().any(Answer::is_member) {
+                print_escaped(
+                    "The cluster has not recorded its settings, which needs 0.6.0 on all members. \
+                     Repeat your own edits of keystead.toml on this machine.",
+                )?;
+            }
+            return Ok(false);
+        };
+        print_setup(&record)?;
+        let has_changed = adopt_settings(Path::new(SYSTEM_CONFIG), &record)?;
+        for other in &self.others {
+            if has_changed && other.greeting.is_ok() && !other.is_member() {
+                print_escaped(&format!(
+                    "warning: {} may have started without these. When it has joined, {ADOPT} there.",
+                    other.address
+                ))?;
+            }
+        }
+        Ok(has_changed)
     }
 
     fn delegate(&self, task: &Task) -> Result<Output> {

@@ -27,6 +27,8 @@ fn folder(prepared_ms: u64) -> MachineFolder {
         secrets: MachineSecrets {
             kit_id: "kit".into(),
             host: "a.example".into(),
+            machines: vec!["a.example".into(), "b.example".into()],
+            backup_directory: None,
             prepared_ms,
             is_from_kit: false,
             history: KitHistory::default(),
@@ -180,6 +182,53 @@ fn a_member_refuses_an_older_folder_and_that_of_another_node() {
     assert!(disk.refusal(&other).contains("does not belong"));
 }
 
+/// Returns the folder of the first machine, with a valid configuration.
+fn folder_for(machines: &[&str], prepared_ms: u64) -> MachineFolder {
+    let host = machines[0];
+    let config = format!(
+        "region = 'eu-central-1'\ndata_dir = '/d'\naudit.directory = '/a'\nname = '{host}'\n\
+         [cluster]\nadvertise = '{host}:1'\nseeds = {machines:?}\n"
+    );
+    let mut folder = generated(&config, prepared_ms);
+    folder.secrets.host = host.into();
+    folder.secrets.machines = machines.iter().map(ToString::to_string).collect();
+    folder
+}
+
+#[test]
+fn adopted_settings_are_no_edits_and_outlast_later_folders() {
+    let disk = Disk::new();
+    disk.install(&folder_for(&["a"], 1));
+    let settings = BTreeMap::from([("transit.account".into(), "111122223333".into())]);
+    let record = keystead_state::proto::SetupRecord { settings, ..Default::default() };
+    assert!(adopt_settings(&disk.path(CONFIG_FILE), &record).unwrap());
+    assert_eq!(disk.path(CONFIG_FILE).metadata().unwrap().mode() & 0o777, 0o644);
+    assert!(!disk.install(&folder_for(&["a"], 2)).needs_restart);
+    assert!(disk.install(&folder_for(&["a", "b"], 3)).needs_restart);
+    let config = Config::load(&disk.path(CONFIG_FILE)).unwrap();
+    assert!(config.transit.is_some());
+    assert_eq!(config.cluster.seeds, ["a", "b"]);
+}
+
+#[test]
+fn a_member_takes_an_unused_name_if_the_kit_has_dropped_its_own() {
+    for edit in ["", "learner = true\n"] {
+        let mut disk = Disk::new();
+        disk.install(&folder_for(&["a", "b"], 1));
+        disk.machine.has_data = true;
+        disk.write(CONFIG_FILE, &(disk.read(CONFIG_FILE) + edit));
+        for machines in [["c", "a"], ["b", "c"]] {
+            assert!(disk.refusal(&folder_for(&machines, 2)).contains("To rename it"));
+        }
+        assert_eq!(disk.install(&folder_for(&["c", "d"], 2)).renamed_from(), Some("a"));
+        let config = Config::load(&disk.path(CONFIG_FILE)).unwrap();
+        assert_eq!(config.name, "c");
+        assert_eq!(config.cluster.seeds, ["c", "d"]);
+        assert_eq!(config.cluster.learner, !edit.is_empty());
+        assert!(disk.refusal(&folder_for(&["a", "b"], 1)).contains("has a newer one"));
+    }
+}
+
 #[test]
 fn a_seal_file_is_never_overwritten() {
     let disk = Disk::new();
@@ -190,7 +239,13 @@ fn a_seal_file_is_never_overwritten() {
 #[test]
 fn a_cluster_is_created_only_if_every_other_machine_is_new() {
     let greeting = |is_member, earlier_cluster| {
-        Ok(Greeting { name: "b".into(), is_member, instance_id: 1, earlier_cluster })
+        Ok(Greeting {
+            name: "b".into(),
+            is_member,
+            instance_id: 1,
+            earlier_cluster,
+            setup: Vec::new(),
+        })
     };
     let beside_new_machine = |other| {
         let greetings = [greeting(false, EarlierCluster::NotFound), other];

@@ -25,6 +25,12 @@ pub fn systemctl(verb: &str) -> Result<()> {
     Ok(())
 }
 
+pub fn reload_units() -> Result<()> {
+    let status = Command::new("systemctl").arg("daemon-reload").status();
+    ensure!(status.context("run systemctl")?.success(), "`systemctl daemon-reload` failed");
+    Ok(())
+}
+
 /// Waits until this node serves as a voter, in a cluster of at least `count` voters. Returns the
 /// voters' names.
 pub async fn wait_for_voters(data_dir: &Path, count: usize) -> Result<Vec<String>> {

@@ -1,7 +1,7 @@
 //! The command line of `keystead cluster prepare`, and the checks of its single values.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
@@ -13,6 +13,24 @@ use serde::{Deserialize, Serialize};
 use crate::prepared::machine_folder::ADMINISTRATOR;
 
 pub use crate::prepared::operator_profile::CLIENT_PORT;
+
+/// The package's unit hides or protects these directories, or the node has other files there.
+const NOT_FOR_BACKUPS: &[&str] = &[
+    "/boot",
+    "/dev",
+    "/etc",
+    "/home",
+    "/proc",
+    "/root",
+    "/run",
+    "/sys",
+    "/tmp",
+    "/usr",
+    "/var/backups/keystead",
+    "/var/lib/keystead",
+    "/var/log/keystead",
+    "/var/tmp",
+];
 
 /// Arguments of `keystead cluster prepare`.
 #[derive(Args)]
@@ -35,9 +53,15 @@ pub struct PrepareArguments {
     /// Directory with your own ca.pem, and HOST.crt and HOST.key, or tls.crt and tls.key for all machines.
     #[arg(long, value_name = "DIR")]
     pub certificates: Option<PathBuf>,
+    /// Serve Vault's transit API, with the keys of the first account.
+    #[arg(long)]
+    pub transit: bool,
+    /// Serve KMIP on port 5696, for the first account.
+    #[arg(long)]
+    pub kmip: bool,
 
-    /// Bucket for backups and the archive, as s3://BUCKET/PREFIX.
-    #[arg(long, value_name = "URL", value_parser = parse_bucket, help_heading = "Buckets")]
+    /// Bucket for backups and the archive, as s3://BUCKET/PREFIX, or a directory that all machines mount.
+    #[arg(long, value_name = "PLACE", value_parser = parse_backups, help_heading = "Buckets")]
     pub backups: Option<String>,
     /// Bucket for the audit trail, as s3://BUCKET/PREFIX.
     #[arg(long, value_name = "URL", value_parser = parse_bucket, help_heading = "Buckets")]
@@ -120,12 +144,14 @@ const NOT_FOR_PROFILES: [&str; 8] = [
     "s3_credentials",
 ];
 
-const NOT_FOR_DRILLS: [&str; 8] = [
+const NOT_FOR_DRILLS: [&str; 10] = [
     "region",
     "machines",
     "add_machine",
     "load_balancer",
     "certificates",
+    "transit",
+    "kmip",
     "audit",
     "seal_file",
     "join_secret",
@@ -161,6 +187,8 @@ pub enum Removed {
     S3Endpoint,
     S3Region,
     S3Ca,
+    Transit,
+    Kmip,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -210,6 +238,27 @@ fn parse_endpoint(text: &str) -> Result<Endpoint> {
     let port = port.parse().ok().filter(|port| *port != 0);
     let port = port.context("expected HOST or HOST:PORT, such as kms.example:443")?;
     Ok(Endpoint { host: parse_host(host)?, port })
+}
+
+/// A directory's name also appears in a systemd unit, where many characters have a meaning.
+fn parse_backups(text: &str) -> Result<String> {
+    let Some(below_root) = text.strip_prefix('/') else {
+        return parse_bucket(text).ok().context(
+            "expected s3://BUCKET, s3://BUCKET/PREFIX, or the absolute path of a directory",
+        );
+    };
+    let below_root = below_root.trim_end_matches('/');
+    ensure!(
+        below_root.split('/').all(|part| is_word(part) && !matches!(part, "." | "..")),
+        "expected a path of letters, digits, hyphens, dots and underscores, such as /mnt/backups"
+    );
+    for other in NOT_FOR_BACKUPS {
+        ensure!(
+            !Path::new(text).starts_with(other) && !Path::new(other).starts_with(text),
+            "the service cannot keep copies in or above {other}; use a path such as /mnt/backups"
+        );
+    }
+    Ok(format!("/{below_root}"))
 }
 
 fn parse_bucket(text: &str) -> Result<String> {

@@ -25,8 +25,18 @@ join_secret = "/etc/keystead/join.secret"
 folder = "/var/backups/keystead"
 "#
     ));
-    if let Some(bucket) = &kit.buckets.backups {
-        text.push_str(&format!("copy_to = [{}]\narchive = true\n{}", quoted(bucket), store(kit)));
+    if let Some(place) = &kit.buckets.backups {
+        text.push_str(&format!("copy_to = [{}]\narchive = true\n", quoted(place)));
+        if kit.buckets.backup_directory().is_none() {
+            text.push_str(&store(kit));
+        }
+    }
+    let account = quoted(&kit.member.account);
+    if kit.protocols.transit {
+        text.push_str(&format!("\n[transit]\naccount = {account}\n"));
+    }
+    if kit.protocols.kmip {
+        text.push_str(&format!("\n[kmip]\nlisten = \":5696\"\naccount = {account}\n"));
     }
     text + &audit_section(kit)
 }

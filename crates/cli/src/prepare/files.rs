@@ -63,9 +63,12 @@ fn add_machine(
         variables.insert("AWS_CA_BUNDLE".into(), Secret("/etc/keystead/s3-ca.pem".into()));
     }
     let identity = kit.certificate_for(host)?;
+    let is_member = matches!(role, Role::Member(_));
     let secrets = MachineSecrets {
         kit_id: kit.id.clone(),
         host: host.to_owned(),
+        machines: if is_member { kit.machines.clone() } else { Vec::new() },
+        backup_directory: kit.buckets.backup_directory().filter(|_| is_member).map(str::to_owned),
         prepared_ms: clock::now().0,
         is_from_kit,
         history: kit.history.clone(),
@@ -155,7 +158,7 @@ If the site is lost for good, install Keystead on new machines. Then:
 1. On your own machine, run this. Add --machines if the names have changed.
      keystead cluster prepare new-site --kit {KIT_FILE}
 2. Copy each folder in new-site/{MACHINES} to its machine.
-3. Run this on each machine. On the last one, add --restore.
+3. Run this on each machine. On the first one, add --restore.
      sudo keystead cluster install FOLDER
 4. Check the result on your own machine.
      keystead key list --profile new-site/{PROFILE}

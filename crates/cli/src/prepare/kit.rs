@@ -57,6 +57,8 @@ pub struct Kit {
     pub machines: Vec<String>,
     pub load_balancer: Option<Endpoint>,
     pub buckets: Buckets,
+    #[serde(default)]
+    pub protocols: Protocols,
     pub certificates: Certificates,
     pub operator_ca: Authority,
     pub member: MemberSecrets,
@@ -69,8 +71,16 @@ pub struct Kit {
     pub is_self_maintaining: bool,
 }
 
+/// What the nodes serve besides AWS's API.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Protocols {
+    pub transit: bool,
+    pub kmip: bool,
+}
+
 #[derive(Default, Serialize, Deserialize)]
 pub struct Buckets {
+    /// A bucket, or the absolute path of a directory.
     pub backups: Option<String>,
     pub audit: Option<String>,
     pub endpoint: Option<String>,
@@ -106,6 +116,7 @@ impl Kit {
             machines: Vec::new(),
             load_balancer: None,
             buckets: Buckets::default(),
+            protocols: Protocols::default(),
             certificates: Certificates::Issued(Authority::generate("node")?),
             operator_ca: Authority::generate("operator")?,
             history: KitHistory::default(),
@@ -126,7 +137,14 @@ impl Kit {
             let is_allowed = arguments.replace.iter().all(|secret| *secret == Replaced::AdminKey);
             ensure!(is_allowed, "with --drill, --replace takes only admin-key");
         }
+        let earlier_protocols = self.protocols;
         arguments.remove.iter().try_for_each(|option| self.remove(*option, arguments))?;
+        self.protocols.transit |= arguments.transit;
+        self.protocols.kmip |= arguments.kmip;
+        // Release 0.5.0 cannot read this entry, so only a kit that uses the options has it.
+        if self.protocols != earlier_protocols {
+            self.history.record(Setting::Protocols, &serde_json::to_vec(&self.protocols)?);
+        }
         self.apply_machines(arguments)?;
         self.buckets.apply(arguments)?;
         self.apply_member_secrets(arguments)?;
@@ -201,6 +219,8 @@ impl Kit {
                 clear(&mut buckets.region, "s3-region", arguments.s3_region.is_some())
             }
             Removed::S3Ca => clear(&mut buckets.ca, "s3-ca", arguments.s3_ca.is_some()),
+            Removed::Transit => clear(&mut self.protocols.transit, "transit", arguments.transit),
+            Removed::Kmip => clear(&mut self.protocols.kmip, "kmip", arguments.kmip),
         }
     }
 
@@ -305,8 +325,12 @@ impl Buckets {
         Ok(())
     }
 
+    pub fn backup_directory(&self) -> Option<&str> {
+        self.backups.as_deref().filter(|place| place.starts_with('/'))
+    }
+
     fn has_any(&self) -> bool {
-        self.backups.is_some() || self.audit.is_some()
+        (self.backups.is_some() && self.backup_directory().is_none()) || self.audit.is_some()
     }
 
     fn lacks_access_key(&self) -> bool {
@@ -320,9 +344,9 @@ fn replace_if_given<T: Clone>(value: &mut Option<T>, given: &Option<T>) {
     }
 }
 
-fn clear<T>(value: &mut Option<T>, option: &str, is_also_given: bool) -> Result<()> {
+fn clear<T: Default>(value: &mut T, option: &str, is_also_given: bool) -> Result<()> {
     ensure!(!is_also_given, "use --{option} or --remove {option}");
-    *value = None;
+    *value = T::default();
     Ok(())
 }
 

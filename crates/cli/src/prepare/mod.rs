@@ -184,7 +184,7 @@ fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
     if adds_machines {
         lines.push("The other machines need their folders only for other changes.".into());
     } else if arguments.kit.is_some() && arguments.drill.is_none() {
-        lines.push("If all machines have lost their data, add --restore to the last line.".into());
+        lines.push("If all machines have lost their data, add --restore on the first one.".into());
     }
     lines.push(format!("\nThen try: keystead key list --profile {profile}"));
     Ok(lines)

@@ -93,6 +93,11 @@ fn bad_input_writes_nothing_and_says_why() {
         (",localhost", "cannot connect to localhost"),
         (" --load-balancer https://kms.example", "HOST:PORT"),
         (" --backups backups", "s3://BUCKET"),
+        (" --backups /mnt/../etc", "expected a path"),
+        (" --backups /mnt/%h", "expected a path"),
+        (" --backups /home/backups", "in or above /home"),
+        (" --backups /var", "in or above /var/"),
+        (" --backups /mnt/backups --s3-region store", "need a bucket"),
         (" --backups s3://b --s3-endpoint http://s3.example", "https://"),
         (" --s3-endpoint https://s3.example", "need a bucket"),
         (" --replace ca", "cannot be used with"),
@@ -223,6 +228,29 @@ fn an_option_of_an_earlier_run_can_be_removed() {
     verify(&folder.certificate, &ca, &["kms.example".into()]).unwrap_err();
     assert!(laptop.read("next/admin/aws-config").contains("= https://a.example:9470\n"));
     assert!(laptop.read("next/admin/machine-addresses").contains("\na.example 9470 9473\n"));
+}
+
+#[test]
+fn the_kit_remembers_the_protocols_and_a_directory_for_backups() {
+    let laptop = Laptop::new();
+    let prepare = |name: &str, options: &str, host: &str| {
+        laptop.run(&format!("~/{name} {options}"), &[PASSPHRASE]).unwrap();
+        let folder = format!("{name}/machines/{host}");
+        let config = Config::load(&laptop.path(&folder).join("keystead.toml")).unwrap();
+        (config, laptop.open(&folder).secrets)
+    };
+    let options = format!("{NEW} --transit --kmip --backups /mnt/backups/");
+    let (config, first) = prepare("prod", &options, "a.example");
+    assert_eq!(config.kmip.unwrap().listen.port(), 5696);
+    assert_eq!(config.shared["backup.copy_to"], "/mnt/backups");
+
+    let (config, next) = prepare("next", &format!("{KIT} --remove kmip"), "a.example");
+    assert!(config.transit.is_some() && config.kmip.is_none());
+    assert_eq!(next.backup_directory.as_deref(), Some("/mnt/backups"));
+    assert_eq!(first.history.changes_from(&next.history).reverted, ["transit or KMIP"]);
+
+    let (config, drill) = prepare("drill", &format!("{KIT} --drill d.example"), "d.example");
+    assert!(config.transit.is_none() && config.kmip.is_none() && drill.backup_directory.is_none());
 }
 
 #[test]

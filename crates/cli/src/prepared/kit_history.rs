@@ -14,6 +14,7 @@ pub enum Setting {
     NodeCa,
     Buckets,
     LoadBalancer,
+    Protocols,
 }
 
 impl Setting {
@@ -23,6 +24,7 @@ impl Setting {
             Self::NodeCa => "the CA of the nodes",
             Self::Buckets => "the buckets or their access key",
             Self::LoadBalancer => "the load balancer",
+            Self::Protocols => "transit or KMIP",
         }
     }
 }

@@ -30,6 +30,11 @@ pub struct MachineSecrets {
     /// The id of the recovery kit. All later kits and folders of a cluster keep it.
     pub kit_id: String,
     pub host: String,
+    /// All machines of the kit; empty for a drill, and in a folder of 0.5.0.
+    #[serde(default)]
+    pub machines: Vec<String>,
+    /// The directory to which the node copies its backups, if they go to no bucket.
+    pub backup_directory: Option<String>,
     pub prepared_ms: u64,
     /// Whether the folder was written with `--kit`, so that its cluster may exist already.
     pub is_from_kit: bool,

@@ -392,6 +392,7 @@ impl JoinHandler for NonMemberJoinHandler {
             name: self.name.clone(),
             is_member: false,
             instance_id: self.instance_id,
+            setup: Vec::new(),
             earlier_cluster: self
                 .earlier_cluster
                 .get()

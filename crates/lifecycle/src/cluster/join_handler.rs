@@ -68,6 +68,12 @@ impl JoinHandler for MemberJoinHandler {
             name: self.name.clone(),
             is_member: true,
             instance_id: 0,
+            setup: self
+                .region
+                .view()
+                .setup()
+                .map(prost::Message::encode_to_vec)
+                .unwrap_or_default(),
             earlier_cluster: EarlierCluster::NotFound,
         }
     }

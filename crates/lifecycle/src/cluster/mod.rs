@@ -13,6 +13,7 @@ mod discovery;
 mod enrol;
 mod identity;
 mod join_handler;
+mod machine_record;
 mod state_sender;
 pub mod token;
 
@@ -31,3 +32,4 @@ pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
 pub use join_handler::{MemberJoinHandler, issue_admission};
 pub use keystead_raft::peer::{MemberState, StateAnswer, ask_for_state};
+pub use machine_record::keep_machine_recorded;

@@ -146,6 +146,8 @@ pub struct Greeting {
     /// A random number that distinguishes two new nodes with the same name.
     pub instance_id: u64,
     pub earlier_cluster: EarlierCluster,
+    /// A member's encoded record of its cluster's machines and settings; empty if there is none.
+    pub setup: Vec<u8>,
 }
 
 /// Whether a new node has found the audit records or backups of an earlier cluster.
@@ -284,6 +286,7 @@ fn send_greeting<'a>(
             name: answer.name,
             is_member: answer.member,
             instance_id: answer.life,
+            setup: answer.setup.into(),
             earlier_cluster,
         })
     })
@@ -491,7 +494,7 @@ impl proto::join_server::Join for JoinService {
                 false => Creation::UnlessEarlierCluster,
             });
         }
-        let Greeting { name, is_member: member, instance_id: life, earlier_cluster } =
+        let Greeting { name, is_member: member, instance_id: life, earlier_cluster, setup } =
             self.handler.greeting();
         let (searching, earlier_files) = match earlier_cluster {
             EarlierCluster::Searching => (true, String::new()),
@@ -506,6 +509,8 @@ impl proto::join_server::Join for JoinService {
             life,
             searching,
             earlier_files,
+            // A greeting does not check whether a token has expired or was used.
+            setup: if token.is_empty() { setup.into() } else { Bytes::new() },
         }))
     }
 

@@ -16,7 +16,7 @@ use super::guarded::Guarded;
 use super::service::AdminService;
 use super::{
     accounts, audit_gaps, audited, clock, declared_state, fail_over, members, production, regions,
-    repair, services, status, widened_access, withdraw,
+    repair, services, setup, status, widened_access, withdraw,
 };
 
 forward_to_handlers! {
@@ -57,6 +57,8 @@ forward_to_handlers! {
     fn erasure_status(proto::ErasureStatusRequest) -> proto::ErasureStatusResponse;
     fn report(proto::ReportRequest) -> proto::ReportResponse;
     fn record_drill(proto::RecordDrillRequest) -> proto::RecordDrillResponse;
+    fn show_setup(proto::SetupRequest) -> proto::SetupResponse;
+    fn accept_settings(proto::SetupRequest) -> proto::SetupResponse;
     fn withdraw_key(proto::WithdrawKeyRequest) -> proto::WithdrawKeyResponse;
     fn review(proto::ReviewRequest) -> proto::ReviewResponse;
     fn acknowledge_audit_gap(proto::AcknowledgeAuditGapRequest) -> proto::AcknowledgeAuditGapResponse;
@@ -568,6 +570,28 @@ impl AdminService {
         let input = request.get_ref();
         let call = self.call(&request, "RecordDrill", &input.region);
         call.change(async { production::record_drill(self.region(&input.region)?).await }).await
+    }
+
+    async fn show_setup(
+        &self,
+        request: Request<proto::SetupRequest>,
+    ) -> Result<Response<proto::SetupResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "ShowSetup", &input.region);
+        call.read(async { setup::show(&self.region(&input.region)?.view()) }).await
+    }
+
+    async fn accept_settings(
+        &self,
+        request: Request<proto::SetupRequest>,
+    ) -> Result<Response<proto::SetupResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "AcceptSettings", &input.region);
+        call.change(async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            setup::accept(&region, &view).await
+        })
+        .await
     }
 
     async fn withdraw_key(

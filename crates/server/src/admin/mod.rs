@@ -31,6 +31,7 @@ mod root_of_trust;
 mod salvage;
 mod service;
 mod services;
+mod setup;
 mod status;
 mod widened_access;
 mod withdraw;

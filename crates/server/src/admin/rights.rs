@@ -66,6 +66,8 @@ const CALLS: &[(&str, Access)] = &[
     ("Admin/ErasureStatus", Read),
     ("Admin/Report", Read),
     ("Admin/RecordDrill", Change),
+    ("Admin/ShowSetup", Read),
+    ("Admin/AcceptSettings", Change),
     ("Admin/AcknowledgeAuditGap", Change),
     ("Admin/WithdrawKey", Change),
     ("Admin/Audit", ReadOrChange),

@@ -4,6 +4,7 @@
 //! The caller adds this member's name, and drops the advice of development nodes and drills.
 
 mod certificates;
+mod setup;
 mod space;
 
 use keystead_health::Finding;
@@ -25,6 +26,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     // Members that heal, and disks that hang.
 
     // The setup that members share.
+    found.extend(setup::in_memory(facts));
 
     // Certificates.
 

@@ -1,0 +1,72 @@
+//! Compares this member's settings with those that the cluster has recorded.
+
+use keystead_health::{Condition, Finding, Place};
+use keystead_state::View;
+use keystead_state::proto::{MachineRecord, SetupRecord};
+use keystead_types::Incarnation;
+
+use crate::health::facts::Facts;
+
+const OR_ACCEPT: &str = "If the difference is intended, run `keystead cluster accept-settings`.";
+
+pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
+    let Some(record) = facts.view.setup() else { return Vec::new() };
+    let Some(own) = record.machine(facts.status.node_id) else { return Vec::new() };
+    // The cluster has no settings before a majority has reported.
+    if !facts.is_production() || 2 * record.machines.len() <= facts.status.members.len() {
+        return Vec::new();
+    }
+    let names = record.differences(&own.settings).into_iter();
+    let (lost, different): (Vec<String>, Vec<String>) =
+        names.filter(|name| !own.accepted.contains(name)).partition(|name| record.is_lost(name));
+    let mut found = Vec::new();
+    if !different.is_empty() {
+        let cause = "This member's settings differ from the cluster's";
+        found.push(finding(facts, Condition::SettingsDiffer, cause, record, own, &different));
+    }
+    if !lost.is_empty() && !is_undecided_copy(facts.view) {
+        let cause = "No member has these settings as the cluster's earlier machines had them";
+        found.push(finding(facts, Condition::SettingsLost, cause, record, own, &lost));
+    }
+    found
+}
+
+/// A copy beside its original should not have the original's destinations.
+fn is_undecided_copy(view: &View) -> bool {
+    let ancestry = view.lineage().ancestry();
+    ancestry
+        .origin()
+        .is_some_and(|from| ancestry.replacement_of(Incarnation(from.parent)).is_none())
+}
+
+fn finding(
+    facts: &Facts<'_>,
+    condition: Condition,
+    cause: &str,
+    record: &SetupRecord,
+    own: &MachineRecord,
+    names: &[String],
+) -> Finding {
+    let details = names.iter().map(|name| record.describe_difference(name, &own.settings));
+    let cause = format!("{cause}: {}.", Vec::from_iter(details).join("; "));
+    if std::env::var_os("KEYSTEAD_HELM_RELEASE").is_some() {
+        let next = format!("Set the chart's values, and let all pods restart. {OR_ACCEPT}");
+        return Finding::new(condition, cause, next);
+    }
+    let is_adoptable = facts.served.is_adoptable.unwrap_or(|_, _| false);
+    let can_adopt = names.iter().any(|name| {
+        !own.settings.contains_key(name)
+            && record.settings.get(name).is_some_and(|value| is_adoptable(name, value))
+    });
+    if !can_adopt {
+        let next = format!("Edit the configuration, and restart one node at a time. {OR_ACCEPT}");
+        return Finding::new(condition, cause, next);
+    }
+    let next = format!(
+        "Adopt the cluster's settings, set the remaining ones by hand, and restart one node at a \
+         time. {OR_ACCEPT}"
+    );
+    Finding::new(condition, cause, next)
+        .with_command(Place::Member, "sudo keystead cluster adopt-settings")
+        .with_command(Place::Member, "sudo systemctl restart keystead")
+}
