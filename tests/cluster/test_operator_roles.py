@@ -30,6 +30,7 @@ READS = {
     "SealStatus",
     "DomainKeyStatus",
     "BackupSchedule",
+    "ShowSetup",
     "ListExcludedOperators",
     "DualControlStatus",
 }
