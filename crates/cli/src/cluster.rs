@@ -11,6 +11,7 @@ use keystead_admin_api::proto;
 use keystead_audit::{Operator, Parameters};
 use keystead_config::{Config, parse_duration};
 use keystead_crypto::seal::{passphrase, shares};
+use keystead_health::Answer;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
 use keystead_node::audit::open_audit;
@@ -381,7 +382,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
 }
 
 async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
-    let request = proto::MembersRequest::default();
+    let request = proto::MembersRequest { region: String::new(), with_health: true };
     let mut client = node.connect().await?;
     let found = client.api().members(request).await.into_message()?;
     let role = |member: &proto::Member| match (member.leader, member.voter) {
@@ -420,10 +421,19 @@ async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
         "Commit",
         "MaxClusterVersion",
     ];
+    let health = Answer::decode(&found.health);
     if shown == OutputFormat::Json {
-        let members = json!({ "Region": found.region, "Leader": found.leader, "Members": rows });
+        let members = json!({
+            "Region": found.region,
+            "Leader": found.leader,
+            "Members": rows,
+            "Health": health.as_ref().map(Answer::to_json),
+        });
         return output::print_object(true, &members);
     }
     warn_of_faults(&client.status().await?);
+    if let Some(health) = &health {
+        crate::health::warn_of_problems(health);
+    }
     output::print_table(&columns, &rows)
 }

@@ -10,6 +10,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Operate a cluster",
         &[
+            "health",
             "cluster",
             "backup",
             "recover",

@@ -29,6 +29,7 @@ mod erasure;
 mod explain;
 mod files;
 mod gateway_monitoring;
+mod health;
 mod help;
 mod import;
 mod input_file;
@@ -167,6 +168,8 @@ enum Command {
     Service(service::ServiceCommand),
     /// Apply a file that declares accounts, users, groups, roles and policies.
     Apply(apply::ApplyArguments),
+    /// List what the cluster needs; exit with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).
+    Health(arguments::ShowNodeArguments),
     /// Show the status of a node.
     Status(arguments::ShowNodeArguments),
     /// Name the situation of a node on this machine and the next step; print a report without secrets.
@@ -248,6 +251,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     };
     let failed = match &arguments.command {
         Command::Explain(_) => exit::QUESTION_FAILED,
+        Command::Health(_) => health::UNKNOWN,
         Command::Key(arguments) if arguments.is_check() => exit::QUESTION_FAILED,
         _ => exit::FAILED,
     };
@@ -265,6 +269,7 @@ pub fn run(commit: &'static str) -> ExitCode {
                 let allowed = explain::explain(arguments).await?;
                 return Ok(if allowed { ExitCode::SUCCESS } else { exit::DENIED.into() });
             }
+            Command::Health(arguments) => return health::run(arguments).await,
             Command::Dev(arguments) => dev::run(arguments, &mut demo_directory).await,
             Command::Server(arguments) => server::run(arguments).await,
             Command::Xks(arguments) => xks::run(arguments, VERSION).await,
@@ -326,6 +331,11 @@ pub fn run(commit: &'static str) -> ExitCode {
 /// Prints clap's error or help and exits, with secrets redacted from the message.
 fn exit_with_clap_error(error: &clap::Error) -> ! {
     let said = error.to_string();
+    // A monitor would take clap's status 2 for a critical condition.
+    if error.use_stderr() && std::env::args_os().nth(1).is_some_and(|first| first == "health") {
+        let _ = output::write_to_stderr(&said);
+        std::process::exit(health::UNKNOWN.into());
+    }
     // clap quotes arguments as they are, and `said` lacks their escape sequences.
     let arguments = String::from_iter(std::env::args_os().map(|word| word.display().to_string()));
     let is_plain = output::escape_controls(&arguments) == arguments;

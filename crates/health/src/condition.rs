@@ -29,12 +29,19 @@ pub enum Scope {
     Member,
     /// What the members share. Each of them may find it, and an answer has it once for each subject.
     Cluster,
+    /// What one member can supply for all. An answer has it only if all who answer find it.
+    AllMembers,
 }
 
 /// Defines `Condition`. An entry has one line of documentation, which is its summary in the manual,
-/// and then `Name: severity, scope, "page of the manual";`.
+/// and then `Name: severity, scope, "page of the manual";`. Before the semicolon it may have
+/// `, "alert"` if it has an alert rule of its own, and `=> "next step"` if that is always the same.
 macro_rules! conditions {
-    ($(#[doc = $summary:literal] $name:ident: $severity:ident, $scope:ident, $page:literal;)*) => {
+    ($(
+        #[doc = $summary:literal]
+        $name:ident: $severity:ident, $scope:ident, $page:literal $(, $alert:literal)?
+        $(=> $next:literal)?;
+    )*) => {
         /// Something that an operator should know about a cluster. The names are permanent.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Condition {
@@ -67,6 +74,21 @@ macro_rules! conditions {
                 match self {
                     $(Self::$name => Scope::$scope,)*
                 }
+            }
+
+            /// Returns the alert rule that watches this condition by other metrics, if there is one.
+            pub fn own_alert(self) -> Option<&'static str> {
+                let alert: &[&'static str] = match self {
+                    $(Self::$name => &[$($alert)?],)*
+                };
+                alert.first().copied()
+            }
+
+            pub fn next_step(self) -> &'static str {
+                let next: &[&'static str] = match self {
+                    $(Self::$name => &[$($next)?],)*
+                };
+                next.first().copied().unwrap_or("Follow the page of the manual.")
             }
 
             /// Returns the page of the manual that explains the next step.

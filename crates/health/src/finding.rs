@@ -3,7 +3,7 @@
 use keystead_types::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-use crate::condition::Severity;
+use crate::condition::{Scope, Severity};
 use crate::list::Condition;
 
 /// Whatever expires is announced at least this long before: a month, and a few days to read it.
@@ -11,6 +11,9 @@ pub const NOTICE_MS: u64 = 35 * UnixMillis::DAY_MS;
 
 /// A finding is critical when its deadline is this near.
 const URGENT_MS: u64 = 7 * UnixMillis::DAY_MS;
+
+/// The condition, the member and the subject of a finding.
+pub(crate) type Identity = (String, Option<String>, Option<String>);
 
 /// Members of different releases exchange findings, so a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +58,24 @@ pub enum Place {
     Kit,
 }
 
+impl Place {
+    /// Completes the word "Run".
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Operator => "as an operator",
+            Self::Member => "on that member",
+            Self::EachMember => "on each member in turn",
+            Self::Kit => "beside the recovery kit",
+        }
+    }
+}
+
 impl Finding {
+    /// Returns a finding with the summary and the next step of the list.
+    pub fn of(condition: Condition) -> Self {
+        Self::new(condition, condition.summary(), condition.next_step())
+    }
+
     /// `cause` and `next` are whole sentences: the facts, and what a person does about them.
     pub fn new(condition: Condition, cause: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
@@ -99,6 +119,55 @@ impl Finding {
     pub fn with_command(mut self, on: Place, run: impl Into<String>) -> Self {
         self.commands.push(Command { run: run.into(), on });
         self
+    }
+
+    /// Adds a sentence to the cause.
+    #[must_use]
+    pub fn with_detail(self, sentence: impl AsRef<str>) -> Self {
+        Self { cause: format!("{} {}", self.cause, sentence.as_ref()), ..self }
+    }
+
+    /// Adds the text of an error to the cause.
+    #[must_use]
+    pub fn with_reason(self, reason: &str) -> Self {
+        self.with_detail(format!("Reason: {reason}"))
+    }
+
+    /// Names the member that has found the condition, if the finding is about that member.
+    #[must_use]
+    pub fn found_by(self, member: &str) -> Self {
+        let is_own = self.member.is_none() && self.scope() == Scope::Member;
+        if is_own { self.with_member(member) } else { self }
+    }
+
+    pub fn title(&self) -> String {
+        match &self.member {
+            Some(member) => format!("{} on {member}", self.condition),
+            None => self.condition.clone(),
+        }
+    }
+
+    /// Returns the rule of `deploy/monitoring/alerts.yaml` that reports this finding.
+    pub fn alert(&self) -> &'static str {
+        match (self.severity, self.known_condition().and_then(Condition::own_alert)) {
+            (Severity::Advice, _) => "none",
+            (Severity::Critical, own) => own.unwrap_or("KeysteadHealthCritical"),
+            (Severity::Warning, Some(own)) if self.deadline.is_none() => own,
+            // The own rules for what expires give a shorter notice.
+            (Severity::Warning, _) => "KeysteadHealthWarning",
+        }
+    }
+
+    pub(crate) fn known_condition(&self) -> Option<Condition> {
+        Condition::ALL.iter().copied().find(|condition| self.is(*condition))
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        self.known_condition().map_or(Scope::Cluster, Condition::scope)
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        (self.condition.clone(), self.member.clone(), self.subject.clone())
     }
 
     pub fn is(&self, condition: Condition) -> bool {

@@ -5,8 +5,127 @@ use crate::condition::{Scope, Severity, conditions};
 conditions! {
     // Whether a node serves.
 
+    /// The members have different histories, and each may have the only copy of a key.
+    Forked: Critical, Member, "docs/recover/forks.md", "KeysteadHistoryForked"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// The cluster was rolled back: its archive has changes that it lacks.
+    BehindArchive: Critical, Member, "docs/recover/rolled-back-cluster.md", "KeysteadHistoryForked"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// The archive shows that a recovery or a restore has replaced this cluster.
+    Replaced: Critical, Member, "docs/recover/rolled-back-cluster.md", "KeysteadHistoryForked"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// Nodes from before and after a recovery or a restore run side by side.
+    OtherIncarnation: Critical, Cluster, "docs/recover/rolled-back-cluster.md", "KeysteadOtherIncarnation"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// The state of this node differs from the majority's.
+    Diverged: Critical, Member, "docs/recover/diverged-members.md", "KeysteadStateDiverged"
+        => "If the other members run a release before 0.4.0, upgrade one: their disks may have \
+            been rolled back. Otherwise run `keystead cluster repair` while the node runs. It \
+            keeps a backup of this state for `keystead cluster salvage`.";
+    /// The states of the members differ, and no majority agrees.
+    StatesDiffer: Critical, Cluster, "docs/recover/diverged-members.md", "KeysteadStatesDiffer"
+        => "Start or upgrade the missing members. If no majority agrees then, compare their \
+            backups, and run `keystead cluster repair --from NODE` on the wrong ones.";
+    /// A seed of this node belongs to another cluster; `keystead status` names it.
+    SeparateClusters: Critical, Member, "docs/recover/setup-mistakes.md", "KeysteadSeparateClusters"
+        => "If `cluster init` ran on several machines, each has its own keys: send all clients to \
+            one node, keep every data directory, and follow \
+            docs/recover/setup-mistakes.md#separate-clusters. Otherwise correct cluster.seeds.";
+    /// Several members advertise the same address; `keystead status` names them.
+    SharedAddress: Warning, Cluster, "docs/recover/setup-mistakes.md", "KeysteadSharedAddress"
+        => "Set cluster.advertise on each node to its own host and port, and restart the nodes one \
+            at a time. If one of these members no longer exists, run `keystead cluster remove`.";
+    /// The node reaches no leader that has a quorum.
+    NoQuorum: Critical, Member, "docs/recover/lost-majority.md", "KeysteadNoLeader"
+        => "Start the missing members with their disks. If they run, compare their clocks, and \
+            look for refused connections in the log. If disks are lost, keep every data directory, \
+            and run `keystead recover`.";
     /// The node waits for a seal.
-    Sealed: Critical, Member, "docs/recover/sealed-node.md";
+    Sealed: Critical, Member, "docs/recover/sealed-node.md", "KeysteadNodeSealed"
+        => "Run `keystead unseal`.";
+    /// The node is starting.
+    Starting: Warning, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
+        => "Wait, and read its log.";
+    /// The node serves no requests.
+    NotReady: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
+        => "Keep every data directory, and look up the reason in docs/recover/symptoms.md. \
+            `keystead status` and the page /readyz show whether it still applies.";
+    /// A member does not answer, so the cluster tolerates fewer failures.
+    MemberUnreachable: Warning, Member, "docs/recover/node-down.md", "KeysteadMemberUnreachable"
+        => "Run `keystead diagnose` on its machine, and start or unseal it. If it will not return, \
+            replace the machine, or run `keystead cluster remove`. Restart no other member \
+            meanwhile.";
+    /// No seal of the node's configuration would open it after a restart.
+    SealLost: Critical, Member, "docs/recover/sealed-node.md", "KeysteadSealLost"
+        => "Do not restart it. Restore its seal file, its token or its other KMS, or add a seal; \
+            `keystead seal status` shows the result.";
+    /// For five minutes, more than 1 % of the requests have failed with internal errors.
+    InternalErrors: Critical, Member, "docs/recover/troubleshooting.md", "KeysteadInternalErrors"
+        => "Read the cause in the node's log. If no other condition explains it, report it with \
+            the output of `keystead diagnose`.";
+    /// For 15 minutes, the node has throttled more than one request per second.
+    Throttling: Warning, Member, "docs/operate/configuration.md#quotas", "KeysteadThrottling"
+        => "Search the audit trail for ThrottlingException to find the caller. Raise its quota, or \
+            give the nodes more processors.";
+    /// There were elections in more than five of the last 15 minutes.
+    FrequentElections: Warning, Cluster, "docs/operate/elections.md", "KeysteadFrequentElections"
+        => "Look for members that restart or lack processor time, for slow disks, and for packet \
+            loss. Between distant sites, raise cluster.election_timeout.";
+    /// Another Region has not answered for a minute.
+    RegionUnreachable: Warning, Cluster, "docs/operate/regions.md", "KeysteadRegionUnreachable"
+        => "Read the error in `keystead region status`, and check the network. Changes wait, and \
+            are not lost. Fail over only if that Region will not return.";
+    /// Changes of multi-Region keys have waited for another Region for over five minutes.
+    RegionLags: Warning, Cluster, "docs/operate/regions.md", "KeysteadRegionLags"
+        => "Run `keystead health` in that Region, and `keystead region status` on the leader here.";
+
+    // A node that is stopped. Only `keystead diagnose` on its machine finds these.
+
+    /// The disk of this node was rolled back, and the node refuses to start on it.
+    RolledBack: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// The database of this node is damaged.
+    Damaged: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+        => "Keep every data directory, and run `keystead recover`.";
+    /// The data directory belongs to no cluster.
+    Empty: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+        => "Check that the right disk is mounted. If other members serve, start the node to let it \
+            join. Otherwise run `keystead recover`: on a machine that still has its data, if there \
+            is one.";
+    /// The node is stopped or hangs. It has recorded no fault of its disk.
+    NoAnswer: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeDown"
+        => "Read its log, and under systemd `systemctl status keystead`. Start it with `keystead \
+            server`, which checks the disk and asks the members. If the cluster was recovered \
+            without it, run `keystead recover` first.";
+    /// The node does not answer, and its data directory cannot be read.
+    Unknown: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeDown"
+        => "Repeat this as the user that runs the node.";
+
+    // Disks and clocks.
+
+    /// The node takes no changes, because its disk is almost full.
+    DiskFull: Critical, Member, "docs/recover/full-disk.md", "KeysteadDiskFull"
+        => "Free some space, but delete nothing in the data directory.";
+    /// The data volume has less than 15 % and less than 5 GB free.
+    DiskLow: Warning, Member, "docs/recover/full-disk.md", "KeysteadDiskLow"
+        => "Enlarge the volume or free some space, but delete nothing in the data directory.";
+    /// For ten minutes, more than 1 % of the disk's syncs have taken over 100 ms.
+    SlowDisk: Warning, Member, "docs/operate/elections.md", "KeysteadSlowDisk"
+        => "Move other work off this disk, or use a faster one.";
+    /// Deleted key material has been on the disk for longer than keys.erase_within.
+    ErasureLate: Warning, Member, "docs/use/keys.md#erase-deleted-key-material", "KeysteadErasureLate"
+        => "Read the reason in the node's log, such as too little space to rewrite the database.";
+    /// The cluster clock is ahead of this machine's.
+    ClockAhead: Critical, Member, "docs/recover/clock-jumps.md"
+        => "Correct the clocks of all members. If it is still ahead, run `keystead cluster \
+            reset-time`.";
+    /// The cluster clock has jumped ahead, so deletions are postponed.
+    ClockLeapt: Critical, Cluster, "docs/recover/clock-jumps.md", "KeysteadClockLeapt"
+        => "If the cluster was really off for so long, run `keystead cluster confirm-time`. \
+            Otherwise correct the clocks, and run `keystead cluster reset-time`.";
+    /// The clock of a member is off by more than two seconds.
+    ClockOffset: Warning, Cluster, "docs/recover/clock-jumps.md#one-clock-is-wrong", "KeysteadClockOffset"
+        => "Repair the time synchronisation of the node that the leader's log names.";
 
     // Members that heal, and disks that hang.
 
@@ -39,6 +158,89 @@ conditions! {
 
     // What else expires.
 
-    /// Imported key material expires soon.
-    KeyMaterialExpires: Warning, Cluster, "docs/use/keys.md#import-key-material";
+    /// Imported key material expires soon, and its key then stops working.
+    KeyMaterialExpires: Warning, Cluster, "docs/use/keys.md#import-key-material", "KeysteadKeyMaterialExpires"
+        => "Import the same material again with `keystead key import`, with a later expiry or \
+            none.";
+    /// The certificate of a KMIP client expires soon, or has expired.
+    KmipCertificateExpires: Warning, Cluster, "docs/use/kmip.md#renew-or-remove-a-certificate", "KeysteadKmipCertificateExpires"
+        => "Renew the certificate, give the new one to the client, and then remove the old one.";
+    /// A KMIP certificate that was enrolled by its fingerprint has not shown its expiry yet.
+    KmipExpiryUnknown: Advice, AllMembers, "docs/use/kmip.md#renew-or-remove-a-certificate"
+        => "Let the client connect once, or remove the certificate.";
+
+    // Faults of the audit trail.
+
+    /// The node cannot write its audit trail, so it serves no requests.
+    AuditFailing: Critical, Member, "docs/recover/audit-failing.md", "KeysteadAuditFailing"
+        => "Make room on the audit volume, or correct its permissions. Never delete files in \
+            audit.directory.";
+    /// Audit files are not as the node wrote them.
+    AuditDamaged: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditDamaged"
+        => "Run `keystead audit verify`, which names them. Unless the disk is faulty, treat it as \
+            tampering.";
+    /// The audit trail lacks records that the node had signed.
+    AuditTreeRestarted: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditTreeRestarted"
+        => "Run `keystead audit verify`. Unless the audit volume was replaced or restored, treat \
+            it as tampering. The condition ends after a day.";
+    /// More than 10,000 records of changes wait for a member to store them.
+    AuditChangesWait: Warning, Cluster, "docs/recover/node-down.md", "KeysteadAuditChangesWait"
+        => "Repair or remove the member that is down or cannot write its audit trail.";
+    /// The node cannot deliver its audit trail to S3.
+    AuditDeliveryFails: Warning, Member, "docs/recover/audit-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryFails"
+        => "Check that the bucket exists, and that the node's credentials allow s3:PutObject.";
+    /// Audit records were gone before they reached S3.
+    AuditDeliveryGap: Warning, Member, "docs/recover/audit-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryGap"
+        => "If retention has dropped them, give the trail more room or time. Otherwise run \
+            `keystead audit verify`. The condition ends after a day.";
+
+    // What a disaster would lose.
+
+    /// The archive has another history, so a copy of this cluster may serve elsewhere.
+    ArchiveHasOtherHistory: Critical, Cluster, "docs/recover/rolled-back-cluster.md", "KeysteadArchiveHasOtherHistory"
+        => "Keep every data directory, and run `keystead recover` on a node of the cluster that \
+            shall go on.";
+    /// The archive has lacked changes for over a minute. They would be lost with the site.
+    ArchiveBehind: Critical, Member, "docs/recover/archive-failing.md", "KeysteadArchiveBehind"
+        => "Repair the storage location; `keystead backup schedule` shows the error. The archive \
+            then catches up.";
+    /// The node cannot write or test the archive.
+    ArchiveFails: Warning, Member, "docs/recover/archive-failing.md", "KeysteadArchiveFails"
+        => "Check that the storage location exists and has space, and that the node may write to \
+            it. `keystead backup verify` names damaged files.";
+    /// The node has no recent backup that passed its test restore.
+    BackupOld: Critical, Member, "docs/recover/archive-failing.md", "KeysteadBackupOld"
+        => "Run `keystead backup create` now. Then correct the error that `keystead backup \
+            schedule` shows.";
+    /// The node could not create, test or copy a backup.
+    BackupFails: Warning, Member, "docs/recover/archive-failing.md", "KeysteadBackupFails"
+        => "Remove the reason. The node tries again within ten minutes.";
+    /// A storage location has no recent backup.
+    BackupCopyOld: Warning, Member, "docs/recover/archive-failing.md", "KeysteadBackupCopyOld"
+        => "Repair the storage location; `keystead backup schedule` shows the error.";
+    /// The node could not remove an old backup, which may keep deleted key material.
+    BackupNotRemoved: Warning, Member, "docs/recover/archive-failing.md", "KeysteadBackupNotRemoved"
+        => "Allow the removal, or remove old backups yourself.";
+    /// The cluster has fewer than three voters, so the loss of one stops it.
+    TooFewVoters: Advice, Cluster, "docs/start/production.md"
+        => "Add members until three of them vote.";
+    /// No backup would open after the loss of the nodes' own seals.
+    NoSpareSeal: Advice, Cluster, "docs/operate/seals.md"
+        => "Add a passphrase or shares with `keystead seal add`, and keep them elsewhere.";
+    /// No backups are copied elsewhere, so all keys would be lost with the site.
+    NoBackupCopy: Advice, AllMembers, "docs/operate/backup-and-recovery.md"
+        => "Set backup.folder and backup.copy_to, and restart one node at a time.";
+    /// Without an archive, the keys and revocations since the last backup would be lost with the site.
+    NoArchive: Advice, AllMembers, "docs/operate/archive.md"
+        => "Set backup.copy_to and backup.archive, and restart one node at a time.";
+    /// KMIP or KV clients use their new keys before an archive has them, and may lose data with the site.
+    StoredKeysAtRisk: Advice, Cluster, "docs/operate/archive.md"
+        => "Turn on the archive, set backup.archive_before_use, and restart one node at a time.";
+    /// The node's records of requests would be lost with its disk.
+    NoAuditDelivery: Advice, Member, "docs/audit/audit-storage.md"
+        => "Unless you collect the records in another way, set audit.deliver_to, and restart the \
+            node.";
+    /// No recent drill has shown that people can restore this cluster.
+    DrillOverdue: Advice, Cluster, "docs/operate/drills.md"
+        => "Hold a drill, and then run `keystead backup record-drill`.";
 }

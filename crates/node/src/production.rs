@@ -98,6 +98,8 @@ async fn run_node(
             .with_transit(config.transit.clone())
             .with_certificates(certificates),
     );
+    let seeds = &config.cluster.seeds;
+    tokio::spawn(keystead_server::watch_health(readiness.clone(), &config.name, seeds));
     let (_, reported) = watch::channel(readiness.clone());
     let operations =
         serve::start_monitoring_listener(config.monitoring_addr, false, reported, exporters)
@@ -134,6 +136,7 @@ async fn run_node(
         Err(error) => return serve::shut_down(&regions, Err(error)).await,
     };
     readiness.mark_started(regions.clone());
+    keystead_server::answer_health_questions(&readiness);
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),

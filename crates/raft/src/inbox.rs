@@ -265,7 +265,9 @@ impl Inbox {
     }
 
     pub async fn call(&self, request: Bytes) -> Answer<Bytes> {
-        let service = self.0.member_service.get();
+        let is_health = request == crate::requests::HEALTH_QUESTION;
+        let service =
+            if is_health { self.0.health_service.get() } else { self.0.member_service.get() };
         service.ok_or_else(|| NoAnswer("it is still starting".to_owned()))?(request).await
     }
 

@@ -8,12 +8,27 @@ use keystead_types::NodeId;
 
 use crate::member::Member;
 use crate::node::Node;
+use crate::requests::HEALTH_QUESTION;
 use crate::traits::{ConnectionPurpose, MemberService, NoAnswer};
 
 impl Node {
     /// Sets what answers [`Node::call_member`] on this node. Only the first call has an effect.
     pub fn set_member_service(&self, service: MemberService) {
         self.core.member_service.get_or_init(|| service);
+    }
+
+    /// Sets what answers [`Node::ask_for_health`] on this node. Only the first call has an effect.
+    pub fn set_health_service(&self, service: MemberService) {
+        self.core.health_service.get_or_init(|| service);
+    }
+
+    pub fn ask_for_health(
+        &self,
+        (id, member): (NodeId, &Member),
+        limit: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, NoAnswer>> {
+        let peer = self.core.peers.get(id, member, ConnectionPurpose::Forwarding);
+        Box::pin(async move { peer.call(Bytes::from_static(HEALTH_QUESTION), limit).await })
     }
 
     pub fn call_member(

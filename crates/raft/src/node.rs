@@ -197,6 +197,7 @@ impl Node {
                 log,
                 root_key_receiver: Mutex::default(),
                 member_service: OnceLock::new(),
+                health_service: OnceLock::new(),
             });
             let (mut tasks, reads) =
                 (background::spawn(&core, &options.timings), options.read_consistency);

@@ -103,6 +103,7 @@ pub(crate) struct Core {
     /// The one-time keys for decrypting the message that carries the next root key.
     pub(crate) root_key_receiver: Mutex<Option<ReceiverKeys>>,
     pub(crate) member_service: OnceLock<MemberService>,
+    pub(crate) health_service: OnceLock<MemberService>,
 }
 
 impl Core {

@@ -184,3 +184,6 @@ pub struct NextRootKey {
     /// The root key, wrapped by the seals that the cluster will use.
     pub wrapped_root_keys: Vec<WrappedRootKey>,
 }
+
+/// The call that asks a member for its health. Releases before 0.6.0 answer it with an error.
+pub(crate) const HEALTH_QUESTION: &[u8] = b"health";

@@ -110,7 +110,8 @@ impl Node {
         self.core.out_of_service().is_some()
     }
 
-    fn members(&self) -> Vec<MemberStatus> {
+    /// Returns all members. Unlike `status`, this never waits for a disk.
+    pub fn members(&self) -> Vec<MemberStatus> {
         let membership = self.core.membership();
         let leads = self.core.is_leader();
         let status = |(id, member): (&u64, &Member)| MemberStatus {

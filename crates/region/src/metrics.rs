@@ -109,6 +109,10 @@ fn describe_node() {
     );
     describe_gauge!("keystead_ready", "1 if the node passed its last check of readiness, else 0.");
     describe_gauge!("keystead_sealed", "1 while the node waits to be unsealed, else 0.");
+    describe_gauge!(
+        "keystead_health_condition",
+        "Findings of this node, by condition, severity and the alert that reports them."
+    );
     describe_gauge!("keystead_keys", "Keys of all accounts, in any state.");
     describe_gauge!("keystead_cluster_version", "Version of the replicated data.");
     describe_gauge!("keystead_raft_has_leader", "1 if the node knows a leader, else 0.");

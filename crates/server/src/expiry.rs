@@ -77,7 +77,7 @@ pub(crate) fn first_material_expiry(view: &View) -> Option<UnixMillis> {
 }
 
 /// Leaves out keys that are pending deletion: they accept no import, so a warning could not be ended.
-fn keys_expiring_by(view: &View, time: UnixMillis) -> impl Iterator<Item = &Key> {
+pub(crate) fn keys_expiring_by(view: &View, time: UnixMillis) -> impl Iterator<Item = &Key> {
     let keys = view.keys_with_expired_material(time).filter_map(|id| view.key(&id));
     keys.map(|key| &**key).filter(|key| !is_pending_deletion(key))
 }

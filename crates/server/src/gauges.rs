@@ -40,7 +40,8 @@ pub(crate) fn refresh(readiness: &Readiness) {
     }
 }
 
-fn set_region_gauges(ServedRegion { server, maintenance, enrolment, .. }: &ServedRegion) {
+fn set_region_gauges(served: &ServedRegion) {
+    let ServedRegion { server, maintenance, enrolment, .. } = served;
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.is_voter);
     let unreachable = status.members.iter().filter(|member| member.is_reachable == Some(false));
@@ -50,7 +51,8 @@ fn set_region_gauges(ServedRegion { server, maintenance, enrolment, .. }: &Serve
     let faults = enrolment.address_faults();
     let material_expiry = first_material_expiry(&view).map_or(0, UnixMillis::seconds);
     let kmip_expiry =
-        view.kmip_clients().map(|client| client.expires_ms).filter(|time| *time > 0).min();
+        view.kmip_clients().filter_map(|client| served.kmip_expiries.of(client)).min();
+    let kmip_expiry = kmip_expiry.map_or(0, UnixMillis::seconds);
     for (name, value) in [
         ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
         ("keystead_raft_is_leader", u64::from(status.role == Role::Leader)),
@@ -68,7 +70,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, enrolment, .. }: &Serve
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
         ("keystead_key_material_expiry_timestamp_seconds", material_expiry),
-        ("keystead_kmip_certificate_expiry_timestamp_seconds", kmip_expiry.unwrap_or(0) / 1000),
+        ("keystead_kmip_certificate_expiry_timestamp_seconds", kmip_expiry),
         ("keystead_stored_keys", view.stored_keys().count() as u64),
         ("keystead_archive_withheld_materials", view.strict_archive().waiting().count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),

@@ -11,6 +11,8 @@ mod front;
 mod gauges;
 mod health;
 mod kmip_port;
+mod health_state;
+mod kmip_expiries;
 mod monitoring_port;
 mod readiness;
 mod rehearsal;
@@ -24,6 +26,7 @@ pub use front::{
     Frontend, FrontendOptions, KmipService, RegionSource, StartStep, is_from_web_page,
 };
 pub use kmip_port::kmip_port_states;
+pub use health::{answer_health_questions, watch_health};
 pub use monitoring_port::MonitoringPort;
 pub use readiness::Readiness;
 pub use served_region::{RegionOptions, ServedRegion};

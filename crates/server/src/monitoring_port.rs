@@ -75,8 +75,18 @@ impl MonitoringPort {
     pub async fn run_metrics_refresh(self: Arc<Self>) {
         loop {
             self.clone().refresh().await;
+            let port = self.clone();
+            // This fails only while the runtime shuts down.
+            let _ = tokio::task::spawn_blocking(move || port.note_trends()).await;
             tokio::time::sleep(REFRESH_INTERVAL).await;
         }
+    }
+
+    /// Passes the metrics to the health conditions that derive from them.
+    fn note_trends(&self) {
+        let Some(metrics) = &self.metrics else { return };
+        let (text, readiness) = (metrics.render(), self.readiness());
+        readiness.health.notes().trends.add(&text, Instant::now(), keystead_region::clock::now());
     }
 
     fn readiness(&self) -> Arc<Readiness> {

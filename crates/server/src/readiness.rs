@@ -14,6 +14,7 @@ use keystead_types::Region;
 use tokio::sync::watch;
 
 use crate::expiry::NodeCertificates;
+use crate::health_state::{FailedCheck, HealthState};
 use crate::served_region::ServedRegion;
 
 /// How long a readiness check waits for each Region's barrier (a linearizable read).
@@ -36,6 +37,7 @@ pub struct Readiness {
     draining: watch::Sender<bool>,
     /// When a client last fetched the metrics.
     pub(crate) last_scrape: watch::Sender<Option<Instant>>,
+    pub(crate) health: HealthState,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -82,6 +84,7 @@ impl Readiness {
             transit: None,
             draining: watch::Sender::new(false),
             last_scrape: watch::Sender::new(None),
+            health: HealthState::default(),
         }
     }
 
@@ -149,6 +152,11 @@ impl Readiness {
     pub(crate) async fn check(&self) -> Result<(), NotReady> {
         let checked = self.probe().await;
         metrics::gauge!("keystead_ready").set(u8::from(checked.is_ok()));
+        self.health.notes().not_ready = checked.as_ref().err().map(|why| FailedCheck {
+            reason: why.to_string(),
+            lacks_quorum: matches!(why, NotReady::NoQuorum(_)),
+            is_audit_failing: matches!(why, NotReady::AuditFailed(_)),
+        });
         checked
     }
 

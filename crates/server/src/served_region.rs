@@ -14,6 +14,8 @@ use keystead_lifecycle::{erasure, excluded_operators, key_stores, scheduler};
 use keystead_peers::PeerExchange;
 use keystead_region::region::RegionServer;
 
+use crate::kmip_expiries::KmipExpiries;
+
 /// The options of a [`ServedRegion`]. The default suits a node without a configuration file.
 #[derive(Default)]
 pub struct RegionOptions {
@@ -31,6 +33,7 @@ pub struct ServedRegion {
     pub audit: Arc<AuditTrail>,
     pub cloudtrail: Arc<CloudTrail>,
     pub kms: Kms,
+    pub(crate) kmip_expiries: KmipExpiries,
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
     pub(crate) is_adoptable: Option<fn(&str, &str) -> bool>,
@@ -56,6 +59,7 @@ impl ServedRegion {
             server,
             audit,
             kms,
+            kmip_expiries: KmipExpiries::default(),
             peer_exchange: exchange,
             enrolment,
             is_adoptable,

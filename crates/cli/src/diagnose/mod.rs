@@ -15,8 +15,11 @@ use anyhow::{Context, Result};
 use clap::Args;
 use http::{Request, Uri};
 use http_body_util::Full;
+use keystead_admin_api::client::AdminClient;
 use keystead_aws_client::transport::send;
 use keystead_config::{Config, RedactedConfig};
+use keystead_health::Answer;
+use keystead_server::admin::AdminSocket;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -76,12 +79,16 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
             ["Name", "Meaning", "Next"].map(|part| found[part].as_str().unwrap_or_default());
         eprint_line(&format!("{name}: {meaning}\n  Next: {next}"));
     }
+    if let Ok(health) = serde_json::from_value::<Answer>(report["Node"]["Health"].clone()) {
+        crate::health::warn_of_problems(&health);
+    }
     Ok(())
 }
 
 async fn node_report(config: &Config, file: &Path) -> Value {
     let command_json = |command| command_json(command, &config.data_dir);
-    let (status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
+    let (health, status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
+        ask_for_health(&config.data_dir),
         command_json("status"),
         command_json("cluster status"),
         command_json("seal status"),
@@ -93,11 +100,12 @@ async fn node_report(config: &Config, file: &Path) -> Value {
     let (status, seals) = (value_or_error(status), value_or_error(seals));
     let situations = situation::find(&status, &seals, config, keystead_region::clock::now());
     let mut survey = json!({});
-    if situations.iter().any(|situation| situation.needs_survey()) {
+    if situations.iter().copied().any(situation::needs_survey) {
         survey = value_or_error(survey_report(file).await);
     }
     json!({
-        "Situations": situations.into_iter().map(|one| one.to_json(&status)).collect::<Value>(),
+        "Situations": situation::to_json(&situations, &status, health.as_ref().ok()),
+        "Health": value_or_error(health.map(|answer| answer.to_json())),
         "Survey": survey,
         "Warnings": config.warnings(),
         "Files": machine::describe_files(config),
@@ -109,6 +117,12 @@ async fn node_report(config: &Config, file: &Path) -> Value {
         "Ready": value_or_error(ready),
         "Metrics": value_or_error(metrics),
     })
+}
+
+async fn ask_for_health(data_dir: &Path) -> Result<Answer> {
+    let socket = data_dir.join(AdminSocket::FILE_NAME);
+    let asking = async { crate::health::ask(AdminClient::connect_local(&socket).await?).await };
+    within_timeout(asking).await?
 }
 
 /// Returns the survey of `keystead recover --plan`, with counts in place of the names of keys and users.

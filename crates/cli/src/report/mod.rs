@@ -8,6 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
+use keystead_health::Answer;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -82,6 +83,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         Vec::from_iter(production.missing.iter().map(row))
     });
     let seal_advice = response.production.as_ref().map_or(&[][..], |found| &found.seal_advice);
+    let health = Answer::decode(&response.health);
     let outcome = match fips.as_ref().is_some_and(FipsFindings::is_incomplete) && arguments.fips {
         true => Err(anyhow!("the list of callers may be incomplete")),
         false => Ok(()),
@@ -102,6 +104,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             "WidenedAccess": response.widened_access.is_some().then_some(widened),
             "PublishedKeys": published,
             "TangMachines": machines,
+            "Health": health.as_ref().map(Answer::to_json),
             "ExpiresSoon": expiring,
             "UnsafeSettings": settings,
             "MissingForProduction": missing,
@@ -151,6 +154,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     for advice in seal_advice {
         output::print_escaped("")?;
         output::print_escaped(advice)?;
+    }
+    if let Some(health) = health.filter(|it| !it.findings.is_empty() || !it.not_asked.is_empty()) {
+        output::print_escaped("")?;
+        crate::health::print("Health", &health)?;
     }
     trail.print()?;
     fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)

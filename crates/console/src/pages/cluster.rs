@@ -1,4 +1,4 @@
-//! The members of the cluster, and the health of the node that the operator is connected to.
+//! The members and the health of the cluster, and details of the node that the operator is connected to.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use askama::Template;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::{self, Expiry, ExpiryKind, Member, RegionStatus};
 use keystead_aws_client::now;
+use keystead_health::{Answer, Finding, Severity, Status};
 use keystead_review_api::{Disk, GetNodeHealth, NodeHealth, Traffic};
 
 use super::visit::{Outcome, Part, Visit};
@@ -30,9 +31,35 @@ struct ClusterPage {
     seals: Part<proto::SealStatusResponse>,
     backups: Part<proto::BackupScheduleResponse>,
     health: Part<NodeHealth>,
+    conditions: Option<Answer>,
 }
 
 impl ClusterPage {
+    /// Returns the colour and the words of the badge in the heading.
+    fn badge(&self) -> (&'static str, &'static str) {
+        let has_silent_member =
+            self.members.iter().flat_map(|all| &all.members).any(Self::is_silent);
+        match self.conditions.as_ref().map(Answer::status) {
+            _ if !self.status.not_ready.is_empty() => ("bad", "Not serving"),
+            Some(Status::Critical) => ("bad", "Serving, but needs attention now"),
+            Some(Status::Ok) | None if !has_silent_member => ("good", "Serving"),
+            _ => ("warn", "Serving, but needs attention"),
+        }
+    }
+
+    fn colour(finding: &Finding) -> &'static str {
+        match finding.severity {
+            Severity::Critical => "bad",
+            Severity::Warning => "warn",
+            Severity::Advice => "",
+        }
+    }
+
+    /// The leader knows it from its heartbeats. Any other node has just asked for the version.
+    fn is_silent(member: &Member) -> bool {
+        !member.answers.unwrap_or(member.self_ || member.max_cluster_version.is_some())
+    }
+
     /// Only the leader knows how many entries a member lacks.
     fn lag(&self, member: &Member) -> Option<u64> {
         Some(self.region.last_log?.saturating_sub(member.matched?))
@@ -129,8 +156,9 @@ async fn read(visit: &Visit<'_>) -> Result<ClusterPage> {
         .regions
         .iter()
         .find(|region| operator.region.is_empty() || region.name == operator.region);
-    let members =
-        admin.api().members(proto::MembersRequest { region: name() }).await.into_message();
+    let conditions = admin.api().health(proto::HealthRequest {}).await.into_message();
+    let request = proto::MembersRequest { region: name(), with_health: false };
+    let members = admin.api().members(request).await.into_message();
     let seals = admin
         .root_of_trust()
         .seal_status(proto::SealStatusRequest { region: name() })
@@ -144,6 +172,7 @@ async fn read(visit: &Visit<'_>) -> Result<ClusterPage> {
     Ok(ClusterPage {
         region: region.cloned().unwrap_or_default(),
         status,
+        conditions: conditions.ok().and_then(|response| Answer::decode(&response.json)),
         members: members.map_err(|error| error.to_string()),
         seals: seals.map_err(|error| error.to_string()),
         backups: backups.map_err(|error| error.to_string()),

@@ -6,15 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use keystead_health::Condition;
 use keystead_raft::peer::{identify, resolve_addresses};
 use keystead_raft::{Member, Node};
 use keystead_types::ClusterId;
-
-pub const SEPARATE_CLUSTERS_ADVICE: &str = "If `cluster init` ran on several machines, each has its own \
-    keys: send all clients to one node, keep every data directory, and follow \
-    docs/recover/setup-mistakes.md#separate-clusters. Otherwise correct cluster.seeds.";
-pub const SHARED_ADDRESS_ADVICE: &str = "Set cluster.advertise on each node to its own host and port, and \
-    restart the nodes one at a time. If one of these members no longer exists, run `keystead cluster remove`.";
 
 /// Each entry describes one address for an operator.
 #[derive(Debug, Clone, Default)]
@@ -51,13 +46,13 @@ impl AddressFaults {
     pub(super) fn log_new(&self, earlier: &Self) {
         for found in &self.other_clusters {
             if !earlier.other_clusters.contains(found) {
-                let advice = SEPARATE_CLUSTERS_ADVICE;
+                let advice = Condition::SeparateClusters.next_step();
                 tracing::error!(%found, %advice, "the nodes form separate clusters");
             }
         }
         for found in &self.shared_addresses {
             if !earlier.shared_addresses.contains(found) {
-                let advice = SHARED_ADDRESS_ADVICE;
+                let advice = Condition::SharedAddress.next_step();
                 tracing::warn!(%found, %advice, "members share an address");
             }
         }

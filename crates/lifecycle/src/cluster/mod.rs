@@ -18,7 +18,7 @@ mod state_sender;
 pub mod token;
 
 pub use crate::join_credential::JoinCredential;
-pub use address_faults::{AddressFaults, SEPARATE_CLUSTERS_ADVICE, SHARED_ADDRESS_ADVICE};
+pub use address_faults::AddressFaults;
 pub use ca::{CaError, ClusterCa};
 pub(crate) use ca_rotation::advance_ca_rotation;
 pub use ca_rotation::{ca_rotation_progress, generate_next_ca, start_ca_rotation};

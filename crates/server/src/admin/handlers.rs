@@ -24,6 +24,7 @@ forward_to_handlers! {
     type RepairStream = repair::RepairStream;
     type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
     fn status(StatusRequest) -> StatusResponse;
+    fn health(proto::HealthRequest) -> proto::HealthResponse;
     fn members(proto::MembersRequest) -> proto::MembersResponse;
     fn rotate_authority(proto::RotateAuthorityRequest) -> proto::RotateAuthorityResponse;
     fn repair(proto::RepairRequest) -> <AdminService as Admin>::RepairStream;
@@ -81,7 +82,7 @@ impl AdminService {
     ) -> Result<Response<proto::MembersResponse>, Status> {
         let input = request.get_ref();
         let call = self.call(&request, "Members", &input.region);
-        call.read(async { Ok(members::list(self.region(&input.region)?).await) }).await
+        call.read(self.members_and_health(input)).await
     }
 
     async fn rotate_authority(
@@ -558,7 +559,8 @@ impl AdminService {
             report.widened_access = Some(widened_access::report(&view, transit));
             let production =
                 production::report(self.served_region(region)?, &self.readiness).await?;
-            Ok(proto::ReportResponse { production, ..report })
+            let health = crate::health::of_cluster(&self.readiness).await.encode();
+            Ok(proto::ReportResponse { production, health, ..report })
         })
         .await
     }

@@ -42,7 +42,7 @@ pub(super) async fn list(region: &RegionServer) -> proto::MembersResponse {
     let members: Vec<_> = members.collect();
     let leader = members.iter().find(|member| member.leader).map(|leader| leader.name.clone());
     let region = region.name().to_string();
-    proto::MembersResponse { region, leader, members }
+    proto::MembersResponse { region, leader, members, health: Vec::new() }
 }
 
 /// Finds a member by its node id, or by its name if the name is unique.

@@ -18,6 +18,7 @@ mod fail_over;
 mod forwarding;
 mod guarded;
 mod handlers;
+mod health;
 mod history_choice;
 mod listener;
 mod members;

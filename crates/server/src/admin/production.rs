@@ -5,22 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_admin_api::proto::{MissingStep, ProductionReport, RecordDrillResponse};
-use keystead_crypto::seal::SealKind;
 use keystead_lifecycle::seals::{ClearSealFile, PACKAGED_SEAL_FILE, advice_on_unused_seals};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::RecordDrill;
 use keystead_state::proto::command::Operation;
-use keystead_types::{Incarnation, UnixMillis};
+use keystead_types::Incarnation;
 use tonic::Status;
 
 use super::errors::change_failed;
 use super::{backup_status, members};
+use crate::health::{overdue_drill, too_few_seals};
 use crate::readiness::Readiness;
 use crate::served_region::ServedRegion;
 
 const MAX_SCRAPE_AGE: Duration = Duration::from_secs(600);
-const MAX_DRILL_AGE_DAYS: u64 = 183;
 
 /// Returns `None` for a development node.
 pub(super) async fn report(
@@ -72,17 +71,6 @@ async fn too_few_voters(region: &RegionServer) -> Option<String> {
         .then(|| format!("{answering} of {all} voters answer; the loss of one stops the cluster"))
 }
 
-fn too_few_seals(view: &View) -> Option<String> {
-    let seals = view.wrapped_root_keys();
-    let mut kinds = seals.iter().filter_map(|seal| SealKind::from_seal_id(&seal.seal_id));
-    if seals.len() < 2 {
-        Some("the cluster has one seal, and its loss would lose all keys".to_owned())
-    } else {
-        (!kinds.any(SealKind::is_manual))
-            .then(|| "people hold no seal: add a passphrase or shares".to_owned())
-    }
-}
-
 async fn seal_advice(region: &RegionServer) -> Vec<String> {
     let view = region.view();
     let roots = view.wrapped_root_keys();
@@ -128,12 +116,4 @@ fn undelivered_trail(served: &ServedRegion, view: &View) -> Option<String> {
     let undelivered = written.filter(|trail| view.audit().delivery(&trail.origin).is_none());
     let names = Vec::from_iter(undelivered.map(|trail| trail.name.as_str()));
     (!names.is_empty()).then(|| format!("no records have arrived yet from {}", names.join(", ")))
-}
-
-fn overdue_drill(view: &View) -> Option<String> {
-    let Some(last) = view.last_drill() else {
-        return Some("none is recorded; after one, run `keystead backup record-drill`".to_owned());
-    };
-    let is_overdue = last.plus(MAX_DRILL_AGE_DAYS * UnixMillis::DAY_MS) < view.clock();
-    is_overdue.then(|| format!("the last one was at {last}, over {MAX_DRILL_AGE_DAYS} days ago"))
 }

@@ -32,6 +32,7 @@ enum Access {
 
 const CALLS: &[(&str, Access)] = &[
     ("Admin/Status", Read),
+    ("Admin/Health", Read),
     ("Admin/Members", Read),
     ("Admin/Promote", Change),
     ("Admin/Remove", Change),

@@ -116,6 +116,9 @@ impl KmipService {
             return Err(Refusal::unknown("not_enrolled", text));
         };
         let Description { valid_from, expires, .. } = certificate;
+        if let Some(served) = (self.front)().regions.default() {
+            served.kmip_expiries.note(&fingerprint, expires);
+        }
         if !(valid_from..expires).contains(&clock::now()) {
             let text = format!(
                 "The certificate is valid only from {valid_from} to {expires}: {}",

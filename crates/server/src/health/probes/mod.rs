@@ -6,10 +6,14 @@
 mod certificates;
 mod setup;
 mod space;
+mod disaster;
+mod expiry;
+mod service;
 
 use keystead_health::Finding;
 use keystead_types::UnixMillis;
 
+pub(crate) use self::disaster::{overdue_drill, too_few_seals};
 use super::facts::Facts;
 use crate::readiness::Readiness;
 
@@ -22,6 +26,9 @@ pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding>
 pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     // Whether the node serves, and what a disaster would lose.
+    found.extend(service::find(facts));
+    found.extend(expiry::find(facts));
+    found.extend(disaster::find(facts));
 
     // Members that heal, and disks that hang.
 
@@ -38,7 +45,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
 /// Runs the probes that read a disk, on a thread that may block. Meanwhile their last result counts.
 pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
-    // Volumes and backups.
+    expiry::keep_kmip_dates(facts);
 
     // Data that was set aside.
 

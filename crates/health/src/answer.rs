@@ -1,0 +1,159 @@
+//! The health of a whole cluster, made of the answers of its members.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::condition::{Scope, Severity};
+use crate::finding::Finding;
+
+/// The states of a monitoring plugin, with its exit codes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    Ok = 0,
+    Warning = 1,
+    Critical = 2,
+    Unknown = 3,
+}
+
+impl Status {
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Ok => "OK",
+            Self::Warning => "WARNING",
+            Self::Critical => "CRITICAL",
+            Self::Unknown => "UNKNOWN",
+        }
+    }
+}
+
+/// A member whose findings an answer lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NotAsked {
+    pub member: String,
+    pub reason: String,
+}
+
+/// The health of one member, or of all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Answer {
+    pub findings: Vec<Finding>,
+    /// The members that have answered.
+    pub asked: Vec<String>,
+    pub not_asked: Vec<NotAsked>,
+}
+
+impl Answer {
+    /// Stands for the answer of a member that has given none.
+    pub fn missing(member: impl Into<String>, reason: impl Into<String>) -> Self {
+        let not_asked = vec![NotAsked { member: member.into(), reason: reason.into() }];
+        Self { not_asked, ..Self::default() }
+    }
+
+    /// Joins the answers of members. The result has each finding once, the gravest first.
+    pub fn merge(answers: impl IntoIterator<Item = Self>) -> Self {
+        let mut all = Self::default();
+        let mut groups = BTreeMap::<_, Vec<Finding>>::new();
+        for answer in answers {
+            all.asked.extend(answer.asked);
+            all.not_asked.extend(answer.not_asked);
+            for finding in answer.findings {
+                groups.entry(finding.identity()).or_default().push(finding);
+            }
+        }
+        for group in groups.into_values() {
+            let is_unanimous = group.len() >= all.asked.len();
+            let best = group.into_iter().max_by_key(|one| (one.severity, one.commands.len()));
+            all.findings
+                .extend(best.filter(|one| is_unanimous || one.scope() != Scope::AllMembers));
+        }
+        all.findings.sort_by_key(|one| (Reverse(one.severity), one.known_condition()));
+        all.asked.sort();
+        all
+    }
+
+    /// Returns the findings that are more than advice.
+    pub fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|one| one.severity > Severity::Advice)
+    }
+
+    /// A known problem counts for more than a missing answer.
+    pub fn status(&self) -> Status {
+        match self.problems().map(|one| one.severity).max() {
+            Some(Severity::Critical) => Status::Critical,
+            Some(_) => Status::Warning,
+            None if self.not_asked.is_empty() => Status::Ok,
+            None => Status::Unknown,
+        }
+    }
+
+    /// Names the problems and the missing members in one line.
+    pub fn summary(&self) -> String {
+        let mut parts = Vec::from_iter(self.problems().map(Finding::title));
+        parts.dedup();
+        parts.extend(self.not_asked.iter().map(|one| format!("could not ask {}", one.member)));
+        if parts.is_empty() { "no member knows of a fault".to_owned() } else { parts.join(", ") }
+    }
+
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({
+            "Status": self.status().label(),
+            "Findings": self.findings,
+            "Asked": self.asked,
+            "NotAsked": self.not_asked,
+        })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        self.to_json().to_string().into_bytes()
+    }
+
+    /// Returns `None` for anything else, such as the empty field of a node before 0.6.0.
+    pub fn decode(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::list::Condition;
+
+    fn of(member: &str, conditions: &[Condition]) -> Answer {
+        let findings = conditions.iter().map(|one| Finding::of(*one).found_by(member)).collect();
+        Answer { findings, asked: vec![member.to_owned()], not_asked: Vec::new() }
+    }
+
+    #[test]
+    fn what_members_share_comes_once_and_the_gravest_first() {
+        let both = [Condition::KeyMaterialExpires, Condition::DiskFull];
+        let all = Answer::merge([of("b", &both), of("a", &both), Answer::missing("c", "down")]);
+        let expected = "DiskFull on a, DiskFull on b, KeyMaterialExpires, could not ask c";
+        assert_eq!((all.status(), all.summary().as_str()), (Status::Critical, expected));
+    }
+
+    #[test]
+    fn one_member_with_an_archive_is_enough() {
+        let lacking = |member| of(member, &[Condition::NoArchive]);
+        assert!(Answer::merge([lacking("a"), of("b", &[])]).findings.is_empty());
+        let all = Answer::merge([lacking("a"), lacking("b")]);
+        assert_eq!((all.findings.len(), all.status()), (1, Status::Ok));
+    }
+
+    #[test]
+    fn a_partial_answer_is_never_ok() {
+        let all = Answer::merge([of("a", &[]), Answer::missing("b", "down")]);
+        assert_eq!(all.status(), Status::Unknown);
+    }
+
+    #[test]
+    fn a_condition_of_a_later_release_is_passed_on() {
+        let mut newer = of("a", &[Condition::DiskLow]);
+        newer.findings[0].condition = "New".to_owned();
+        let all = Answer::merge(Answer::decode(&newer.encode()));
+        assert_eq!((all.status(), all.summary().as_str()), (Status::Warning, "New on a"));
+    }
+}

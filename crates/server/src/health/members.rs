@@ -1,0 +1,81 @@
+//! Asks the other members for their findings, and answers them. None of this needs a quorum.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::future::{BoxFuture, join_all};
+use keystead_health::Answer;
+use keystead_raft::traits::NoAnswer;
+use keystead_raft::{MemberStatus, Node};
+
+use super::own;
+use crate::readiness::Readiness;
+
+/// A member needs up to two seconds if its own checks hang.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Lets a node that has started answer the other members.
+pub fn answer_health_questions(readiness: &Arc<Readiness>) {
+    let Some(node) = own::node(readiness) else { return };
+    // The node must not keep its owner alive.
+    let weak = Arc::downgrade(readiness);
+    node.set_health_service(Arc::new(move |_: Bytes| answer(weak.upgrade())));
+}
+
+fn answer(readiness: Option<Arc<Readiness>>) -> BoxFuture<'static, Result<Bytes, NoAnswer>> {
+    Box::pin(async move {
+        let readiness = readiness.ok_or_else(|| NoAnswer("it is stopping".to_owned()))?;
+        Ok(Bytes::from(own::check_and_look(&readiness).await.encode()))
+    })
+}
+
+/// Returns the health of the whole cluster, within `TIMEOUT`.
+pub(crate) fn of_cluster(readiness: &Arc<Readiness>) -> BoxFuture<'_, Answer> {
+    Box::pin(async move {
+        let (own, others) = tokio::join!(own::check_and_look(readiness), ask_others(readiness));
+        Answer::merge(others.into_iter().chain([own]))
+    })
+}
+
+async fn ask_others(readiness: &Readiness) -> Vec<Answer> {
+    let Some(node) = own::node(readiness) else {
+        let seeds = readiness.health.notes().seeds.join(", ");
+        let whom = if seeds.is_empty() { seeds } else { format!(" ({seeds})") };
+        let reason = format!("this node is {}", readiness.not_started_reason());
+        return vec![Answer::missing(format!("the other members{whom}"), reason)];
+    };
+    let questions = Vec::from_iter(others(node).into_iter().map(|one| ask(readiness, node, one)));
+    join_all(questions).await
+}
+
+async fn ask(readiness: &Readiness, node: &Node, other: MemberStatus) -> Answer {
+    let reason = match node.ask_for_health((other.id, &other.member), TIMEOUT).await {
+        Ok(json) => {
+            readiness.health.notes().silent_since.remove(&other.id);
+            match Answer::decode(&json) {
+                Some(answer) => return answer,
+                None => "this release cannot read its answer".to_owned(),
+            }
+        }
+        Err(error) => format!("it is down, sealed, cut off or older than 0.6.0 ({error})"),
+    };
+    Answer::missing(other.member.name, reason)
+}
+
+/// Finds out who answers, with a request that older releases know too.
+pub(super) async fn note_silent_members(readiness: &Readiness) {
+    let Some(node) = own::node(readiness) else { return };
+    let ids = Vec::from_iter(others(node).into_iter().map(|other| other.id));
+    let questions = Vec::from_iter(ids.iter().map(|id| node.is_reachable(*id)));
+    let answers = join_all(questions).await;
+    let mut notes = readiness.health.notes();
+    let former = std::mem::take(&mut notes.silent_since);
+    for (id, _) in ids.into_iter().zip(answers).filter(|(_, has_answered)| !has_answered) {
+        notes.silent_since.insert(id, former.get(&id).copied().unwrap_or_else(Instant::now));
+    }
+}
+
+fn others(node: &Node) -> Vec<MemberStatus> {
+    node.members().into_iter().filter(|member| member.id != node.id()).collect()
+}

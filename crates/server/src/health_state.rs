@@ -1,0 +1,65 @@
+//! What a node remembers between two looks at its health. The module `health` works on it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use keystead_health::{Finding, Journal, Trends};
+use keystead_types::NodeId;
+
+#[derive(Default)]
+pub(crate) struct HealthState {
+    notes: Mutex<Notes>,
+    pub in_memory: ProbeGroup,
+    pub on_disk: ProbeGroup,
+}
+
+/// Nobody blocks or waits while holding these.
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// The name and the seeds in the node's configuration.
+    pub name: Option<String>,
+    pub seeds: Vec<String>,
+    /// Why the last check of readiness failed, if it did.
+    pub not_ready: Option<FailedCheck>,
+    /// Since when each silent member has not answered this node.
+    pub silent_since: BTreeMap<NodeId, Instant>,
+    pub trends: Trends,
+    pub journal: Journal,
+    /// The values of the gauge, by condition, severity and alert.
+    pub gauges: BTreeMap<(String, &'static str, &'static str), u32>,
+}
+
+#[derive(Clone)]
+pub(crate) struct FailedCheck {
+    pub reason: String,
+    pub lacks_quorum: bool,
+    pub is_audit_failing: bool,
+}
+
+/// Probes that run together on a thread.
+#[derive(Default)]
+pub(crate) struct ProbeGroup {
+    /// Held during a run, so that a hanging disk blocks only one thread.
+    pub turn: Arc<tokio::sync::Mutex<()>>,
+    result: Mutex<ProbeResult>,
+}
+
+#[derive(Default)]
+pub(crate) struct ProbeResult {
+    /// `None` until the first run has ended.
+    pub findings: Option<Vec<Finding>>,
+    pub running_since: Option<Instant>,
+}
+
+impl HealthState {
+    pub(crate) fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ProbeGroup {
+    pub(crate) fn result(&self) -> MutexGuard<'_, ProbeResult> {
+        self.result.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
