@@ -1,5 +1,28 @@
 # Alert rules for Prometheus. They expect one job for each cluster, with "keystead" in its name.
 groups:
+  # These report the health conditions that have no rule below, and give the first notice of what expires.
+  - name: keystead-health
+    rules:
+      - alert: KeysteadHealthCritical
+        expr: keystead_health_condition{alert="KeysteadHealthCritical"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}."
+          runbook: >-
+            Run `keystead health`, which names the cause and the next step.
+            See docs/operate/health.md.
+
+      - alert: KeysteadHealthWarning
+        expr: keystead_health_condition{alert="KeysteadHealthWarning"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}."
+          runbook: >-
+            Run `keystead health`, which names the cause and the next step.
+            See docs/operate/health.md.
+
   - name: keystead-availability
     rules:
       - alert: KeysteadNodeDown
@@ -84,7 +107,7 @@ groups:
         annotations:
           summary: The leader {{ $labels.instance }} gets no answer from {{ $value }} of the members.
           runbook: >-
-            The cluster tolerates fewer failures now. `keystead cluster status` on the leader names the members.
+            The cluster tolerates fewer failures now. `keystead health` names the members.
             Start them; remove those that will not return, as after scaling down, with `keystead cluster remove`.
             See docs/recover/node-down.md.
 

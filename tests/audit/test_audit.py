@@ -10,6 +10,7 @@ import pytest
 from audit import audit_runs
 from audit.audit_runs import change_of, exported, is_packed, segments
 from botocore.exceptions import ClientError
+from support import health
 from support.audit_trail import exported_with_gaps
 from support.cluster import running
 from support.cluster_fixtures import cluster_key, cluster_kms  # noqa: F401
@@ -188,12 +189,14 @@ def test_a_node_that_cannot_record_keeps_voting(cluster, key):
         assert mute.get("readyz") == 503
         [situation] = json.loads(mute.done("diagnose", "--log", "/dev/null"))["Node"]["Situations"]
         assert "the audit trail cannot be written" in situation["Meaning"]
+        assert health.see(mute, "AuditFailing", asked=leader)["Member"] == mute.name
         assert away.stop() == 0, away.last_words()
         request = request_id(leader.client().create_alias(AliasName="alias/voted", TargetKeyId=key))
         with refused("KMSInternalException", status=500):
             mute.client().create_alias(AliasName="alias/refused", TargetKeyId=key)
     cluster.start()
     assert mute.process is process
+    health.see_end(mute, "AuditFailing")
     aliases = mute.client().list_aliases(KeyId=key)["Aliases"]
     assert [alias["AliasName"] for alias in aliases] == ["alias/voted"]
     assert len(export(leader, "--operation", "ResumeAuditTrail")) == 1

@@ -8,6 +8,7 @@ import uuid
 import pytest
 from audit import tampering_runs
 from audit.coverage_runs import trail_of
+from support import health
 from support.audit_trail import exported, keystead, output, record_of
 from support.cluster import running
 from support.node import eventually
@@ -47,6 +48,7 @@ def test_an_empty_file_beside_a_packed_segment_drops_nothing(node):
     assert node.stop() == 0
     min(log.glob("*.tree")).with_suffix(".jsonl").touch()
     await_alert(node.start())
+    health.see(node, "AuditDamaged")
     assert exported(node, "--id", record["eventID"]) == [record]
     assert node.run("audit", "verify").returncode == 1
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 import urllib3
+from support import health
 from support.node import (
     ACCOUNT,
     EXPORT,
@@ -175,10 +176,13 @@ def delivery(tmp_path_factory):
         store.kill("s3")
         delivery.work()
         eventually(delivery.is_failing, 30, lambda: "the node does not notice the outage")
+        health.see(server, "AuditDeliveryFails")
         delivery.work()
         assert server.is_ready
         store.start_gateway()
         delivery.await_delivery()
+        health.see_end(server, "AuditDeliveryFails")
+        assert not health.findings(server, "NoAuditDelivery")
 
         # The store hangs, and the node dies in the middle of an upload that may still arrive.
         store.processes["s3"].send_signal(signal.SIGSTOP)

@@ -4,6 +4,7 @@ import time
 
 import pytest
 from cluster.test_clocks import Region, write
+from support import health
 from support.cluster import running
 from support.expect import refused
 from support.node import eventually, features
@@ -101,8 +102,10 @@ def test_one_command_brings_the_clock_back_and_ends_the_sessions(region):
 
     restart_later(region, 0)
     assert node.situations() == ["ClockAhead"]
+    finding = health.see(node, "ClockAhead")
     assert node.run("cluster", "reset-time").returncode == 1
-    node.done("cluster", "reset-time", "--yes")
+    health.follow(node, finding, confirm=True)
+    health.see_end(node, "ClockAhead")
     await_leap(node, 0)
     cluster.await_leader().restart()
     cluster.settle()

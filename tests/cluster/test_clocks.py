@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass
 
 import pytest
+from support import health
 from support.cluster import running
 from support.node import eventually, features
 from support.protos import generated
@@ -220,6 +221,7 @@ def test_one_wrong_clock(region, role, attack):
                 clock = replicated(node)
                 off.append(max(before - clock, clock - region.now()))
         eventually(lambda: leader.metric(OFFSET) > 2, 30, lambda: "no alert would fire")
+        health.see(leader, "ClockOffset")
     finally:
         region.turn(wrong, 0)
     fell = [after for watch in watches for after in watch.fell]
@@ -231,6 +233,7 @@ def test_one_wrong_clock(region, role, attack):
     alarms = [line for line in leader.output().splitlines() if ALARM in line]
     assert any(wrong.node_id in line for line in alarms)
     eventually(lambda: leader.metric(OFFSET) == 0, 30, lambda: "the alert would never end")
+    health.see_end(leader, "ClockOffset")
 
 
 def test_a_cluster_of_the_future_is_told(tmp_path):

@@ -8,6 +8,7 @@ import time
 
 import botocore.exceptions
 import pytest
+from support import health
 from support.cluster import running
 from support.expect import refused
 from support.node import eventually
@@ -81,8 +82,13 @@ def test_full(cluster, role, left):
         with refused("KMSInternalException", NO_SPACE, status=500):
             node.client().tag_resource(KeyId=key, Tags=tags)
         assert not node.leads
+        health.see(node, "DiskFull", asked=cluster.others(node)[0])
+        if left == 0:
+            health.see(node, "DiskLow", asked=cluster.others(node)[0])
 
     eventually(lambda: not node.polled_status().disk_full, PATIENCE_SECONDS, node.output)
+    health.see_end(node, "DiskFull")
+    health.see_end(node, "DiskLow")
     node.client().tag_resource(KeyId=key, Tags=[{"TagKey": "b", "TagValue": "again"}])
     [newest] = [
         tag["TagValue"]

@@ -9,6 +9,7 @@ import pytest
 import urllib3
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
+from support import health
 from support.certificates import DAY, Authority
 from support.cluster import Cluster
 from support.importing import import_material, until
@@ -79,6 +80,7 @@ def test_cluster_init_on_each_machine(site):
         found = node.await_logged("the nodes form separate clusters")["found"]
         assert other.peers in found and other.status()["ClusterId"] in found
     assert first.situations() == ["SeparateClusters"]
+    health.see(first, "SeparateClusters")
     assert found in first.run("cluster", "status").stderr
     assert {"Step": "one cluster", "Cause": found} in report(first)["MissingForProduction"]
     # The check causes no warning on the node that it asks.
@@ -90,6 +92,7 @@ def test_cluster_init_on_each_machine(site):
     second.own = {}
     second.configure().start()
     await_gauge(first, "seeds_of_other_clusters", 0)
+    health.see_end(first, "SeparateClusters")
     assert len(first.members()) == 2
 
 
@@ -105,11 +108,13 @@ def test_one_advertised_address(site, is_seed):
         await_gauge(node, "shared_member_addresses", 1)
         assert first.peers in node.await_logged("members share an address")["found"]
     assert first.situations() == ["SharedAddress"]
+    health.see(first, "SharedAddress")
 
     second.stop()
     second.own = {"cluster": {"advertise": second.peers}}
     second.configure().start()
     await_gauge(first, "shared_member_addresses", 0)
+    health.see_end(first, "SharedAddress")
 
 
 def test_both_mistakes_together(site):
@@ -226,8 +231,10 @@ def test_what_expires_soon(site):
     of_chain = f'keystead_ca_expiry_timestamp_seconds{{file="{chain}"}}'
     of_material = f"keystead_key_material_expiry_timestamp_seconds{IN_REGION}"
     assert (days_left(of_chain), days_left(of_material)) == (3, 2)
+    assert health.see(node, "KeyMaterialExpires")["Subject"] == keys[2]["Arn"]
 
     import_material(kms, keys[2], bytes(32))
     site.authority.issue(dns=["localhost"], ends=20 * DAY).write(chain, key_file)
     eventually(lambda: listed() == [of_operators], PATIENCE_SECONDS, listed)
     assert (node.metric(of_chain), days_left(of_material)) == (0, 60)
+    health.see_end(node, "KeyMaterialExpires")

@@ -5,6 +5,7 @@ import pathlib
 import time
 
 import pytest
+from support import health
 from support.cluster import running
 from support.node import eventually
 
@@ -53,12 +54,14 @@ def test_two_clocks_that_are_far_ahead_destroy_no_key():
         await_clock(node, 400)
         assert node.status()["Keys"] == 1
         assert node.situations() == ["ClockLeapt"]
+        health.see(node, "ClockLeapt")
 
         start_later(cluster, cluster.nodes, 0)
         done = node.run("cluster", "confirm-time", "--yes")
         assert done.returncode == 1 and "reset-time" in done.stderr
         node.done("cluster", "reset-time", "--yes")
         assert node.situations() == ["Serving"]
+        health.see_end(node, "ClockLeapt")
         kms.cancel_key_deletion(KeyId=key)
         kms.enable_key(KeyId=key)
         assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"secret"

@@ -15,6 +15,7 @@ from support.remote_operators import Operator, admin_methods, new_request, recor
 # Written from the manual's table, and not from the program's.
 READS = {
     "Status",
+    "Health",
     "Members",
     "ListClockLeaps",
     "ListAccounts",

@@ -16,6 +16,8 @@ DROPPED = 'audit_dropped_total reason="size"'
 # A metric with its labels, and its values in each of 30 minutes: FIRST+STEPxMORE.
 HEALTHY = {
     "up": "1x30",
+    'health_condition alert="none"': "1x30",
+    'health_condition alert="KeysteadHealthWarning"': "1x20 0x9",
     "ready": "1x28 0 0",
     "sealed": "0x30",
     f"raft_has_leader {R}": "1x29 0",
@@ -73,6 +75,8 @@ LAG = {f"region_lag_seconds {PEER}": "0+60x30"}
 LARGE_TRAIL = {AUDIT_FREE: "10x30", "audit_bytes": "84x30", "audit_max_bytes": "85x30"}
 FILLING = {"audit_bytes": "41+0.1x30"}
 FAULTS = [
+    ("HealthCritical", {'health_condition alert="KeysteadHealthCritical"': "0x20 1x9"}),
+    ("HealthWarning", {'health_condition alert="KeysteadHealthWarning"': "1x30"}),
     ("NodeDown", {"up": "0x30"}),
     ("NodeNotReady", {"ready": "0x30"}),
     ("NodeSealed", {"ready": "0x30", "sealed": "1x30"}),

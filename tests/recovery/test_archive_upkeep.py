@@ -4,6 +4,7 @@ import json
 import shutil
 
 import pytest
+from support import health
 from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
@@ -63,7 +64,8 @@ def test_a_cluster_behind_its_archive_does_not_serve(tmp_path):
             node.launch()
         for node in cluster.nodes:
             await_verdict(node)
-        assert any("BehindArchive" in node.situations() for node in cluster.nodes)
+        behind = next(node for node in cluster.nodes if "BehindArchive" in node.situations())
+        health.see(behind, "BehindArchive")
         cluster.stop()
         assert segments(cluster.place) == before
         with away(cluster.place):
@@ -95,6 +97,7 @@ def test_a_witness_that_returns_late_raises_an_alert(tmp_path, place):
         assert "keystead recover" in schedule(node)["LostWithSite"]
         metric = f'keystead_archive_other_histories{{place="{cluster.place}"}}'
         eventually(lambda: node.metric(metric) == 1, PATIENCE_SECONDS, node.last_words)
+        health.see(node, "ArchiveHasOtherHistory")
         assert opens(kms, encrypt(kms, new_key(kms)))
         assert lost not in {one["KeyId"] for one in kms.list_keys()["Keys"]}
 
@@ -170,11 +173,23 @@ def test_a_place_catches_up_after_the_log_was_purged(tmp_path):
             until(node, is_long)
             assert node.metric(f'keystead_archive_failing{{place="{cluster.place}"}}') == 1
             assert node.metric(f'keystead_archive_lag_seconds{{place="{cluster.place}"}}') > 0
+            health.see(node, "ArchiveFails")
         assert schedule(node)["LostWithSite"] == "no change"
         verified = json.loads(node.done("backup", "verify", cluster.place, "--output", "json"))
         assert len(verified["Gaps"]) == 1
         kms = restore(lose_site(cluster), cluster.place)
         assert all(opens(kms, blob) for blob in blobs)
+
+
+@pytest.mark.slow
+def test_a_place_that_lacks_a_change_for_a_minute_is_critical(tmp_path):
+    with archiving(tmp_path) as cluster:
+        [node] = cluster.nodes
+        with outage(cluster):
+            new_key(node.client())
+            assert health.see(node, "ArchiveBehind", seconds=120)["Severity"] == "Critical"
+        health.see_end(node, "ArchiveBehind")
+        health.see_end(node, "ArchiveFails", seconds=120)
 
 
 def test_a_place_that_was_unmounted_gets_what_it_missed(tmp_path):

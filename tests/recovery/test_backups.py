@@ -4,6 +4,7 @@ import json
 import os
 
 import pytest
+from support import health
 from support.cluster import running
 from support.importing import import_material, make_material, new_external_key
 from support.node import eventually
@@ -87,5 +88,7 @@ def test_one_that_no_seal_opens_is_an_alarm(node, folder):
         # One may have been on trial when the seal went.
         eventually(lambda: node.metric(failures) > before + 1, PATIENCE_SECONDS, node.output)
         assert "its test restore failed" in schedule(node)["Failure"]
+        health.see(node, "BackupFails")
     assert list(folder.glob("*.samples"))
     eventually(lambda: schedule(node)["Failure"] is None, PATIENCE_SECONDS, node.output)
+    health.see_end(node, "BackupFails")

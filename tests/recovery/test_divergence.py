@@ -9,6 +9,7 @@ import types
 
 import grpc
 import pytest
+from support import health
 from support.balancer import Balancer
 from support.cluster import running
 from support.node import eventually, harness
@@ -99,10 +100,13 @@ def test_a_member_with_one_changed_policy_stops_and_clients_see_no_failure():
             calls = load.calls.total()
             eventually(lambda: load.calls.total() > calls + 200, WITHIN, lambda: load.failures)
             assert DIVERGED in bad.output()
+            [command] = health.see(bad, "Diverged")["Commands"]
+            assert command == {"Run": "keystead cluster repair", "On": "Member"}
 
             said = bad.done("cluster", "repair")
             await_all_agree(cluster)
         assert load.failures == []
+        health.see_end(bad, "Diverged")
         assert [secret.decrypt(node) for node in cluster.nodes] == ["AccessDeniedException"] * 3
         for key, blob in load.written[::10]:
             assert bad.client().decrypt(CiphertextBlob=blob)["Plaintext"] == key.encode()
@@ -181,6 +185,7 @@ def test_without_a_majority_the_operator_chooses():
             eventually(lambda node=node: gauge(node, "differing_members") == 2, WITHIN, node.output)
             assert gauge(node, "no_majority") == 1 and node.is_ready
         assert "--from" in refused(first)
+        health.see(first, "StatesDiffer")
         assert "another member" in refused(first, "--from", first.name, "--yes")
         assert "no member is named" in refused(first, "--from", "nobody", "--yes")
         assert list(first.data.glob("diverged-*")) == []
@@ -189,6 +194,7 @@ def test_without_a_majority_the_operator_chooses():
         await_comparison(third, "diverged")
         third.done("cluster", "repair")
         await_all_agree(cluster)
+        health.see_end(first, "StatesDiffer")
         assert [secret.decrypt(node) for node in cluster.nodes] == ["OK"] * 3
 
 

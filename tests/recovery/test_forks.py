@@ -6,6 +6,7 @@ import time
 from functools import partial
 
 import pytest
+from support import health
 from support.cluster import Member, running
 from support.expect import refused
 from support.node import START_SECONDS, eventually
@@ -93,7 +94,8 @@ def test_a_rolled_back_disk_stays_refused_when_its_witness_is_gone(disaster):
         await_refusal_of_disk(node)
 
     files = {file: file.stat().st_mtime_ns for file in nodes[0].data.rglob("*")}
-    assert (nodes[0].situations(), intact.situations()) == (["RolledBack"], ["NoAnswer"])
+    health.see_stopped(nodes[0], "RolledBack")
+    health.see_stopped(intact, "NoAnswer")
     assert files == {file: file.stat().st_mtime_ns for file in nodes[0].data.rglob("*")}
     done = nodes[0].run("cluster", "recover", "--yes")
     assert done.returncode == 1 and "was rolled back from log entry" in done.stderr
@@ -113,6 +115,7 @@ def test_all_members_stop_at_a_fork_and_both_histories_survive(disaster, writes)
     for node in cluster.nodes:
         await_fork(node)
     assert intact.situations() == ["Forked"]
+    health.see(intact, "Forked")
     for choice in [], ["--from", first.name, "--yes"]:
         done = intact.run("cluster", "repair", *choice)
         assert done.returncode == 1 and "different histories" in done.stderr
@@ -135,7 +138,9 @@ def test_all_members_stop_at_a_fork_and_both_histories_survive(disaster, writes)
     disaster.assert_recovered()
     for node in first, second:
         node.data.rename(node.folder / "kept")
-    assert (intact.situations(), first.situations()) == (["Serving"], ["Empty"])
+    assert intact.situations() == ["Serving"]
+    health.see_stopped(first, "Empty")
+    health.see_end(intact, "Forked")
     cluster.start()
     assert first.client().decrypt(CiphertextBlob=disaster.blob)["Plaintext"] == b"secret"
 
@@ -157,6 +162,7 @@ def test_both_sides_name_the_other_incarnation():
             eventually(partial(knows, node, other), PATIENCE_SECONDS, node.last_words)
             assert node.metric(f'keystead_other_incarnations{{region="{cluster.region}"}}') == 1
             assert node.situations() == ["OtherIncarnation"]
+        health.see(recovered, "OtherIncarnation")
 
 
 @pytest.mark.parametrize(("replaced", "moves"), [(1, False), (3, False), (1, True)])

@@ -5,6 +5,7 @@ import re
 import shutil
 
 import pytest
+from support import health
 from support.archive_sites import (
     PATIENCE_SECONDS,
     archiving,
@@ -266,6 +267,7 @@ def test_a_site_that_returns_waits_and_hands_over_its_last_key(single):
 
     old.launch()
     await_advice(old)
+    health.see(old, "Replaced")
     assert old.status()["ForkCause"] == "Successor" and old.stop() == 0
     done = old.run("recover", "--yes")
     assert done.returncode == 1 and "may serve elsewhere" in done.stdout
@@ -276,4 +278,5 @@ def test_a_site_that_returns_waits_and_hands_over_its_last_key(single):
     recover(new, "--choose", plan(new)["Plan"]["History"])
     assert new.client().describe_key(KeyId=unarchived)["KeyMetadata"]["KeyState"] == "Disabled"
     until(new, lambda place: "keystead recover" not in str(place))
+    health.see_end(new, "ArchiveHasOtherHistory")
     changes.check(new)

@@ -20,7 +20,7 @@ def test_every_alert_has_a_row():
 
 
 def test_every_situation_has_a_row():
-    source = (ROOT / "crates/cli/src/diagnose/situation.rs").read_text()
-    variants = source.split("enum Situation {")[1].split("}")[0]
-    situations = set(re.findall(r"^ +(\w+),$", variants, re.MULTILINE))
+    files = "crates/cli/src/diagnose/situation.rs", "crates/health/src/service.rs"
+    source = "".join((ROOT / file).read_text() for file in files)
+    situations = {"Serving", *re.findall(r"Condition::(\w+)", source)}
     assert names_under("Results of diagnose") == situations

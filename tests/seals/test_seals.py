@@ -10,6 +10,7 @@ import time
 
 import grpc
 import pytest
+from support import health
 from support.cluster import running
 from support.expect import refused
 from support.importing import import_material, make_material, new_external_key
@@ -150,7 +151,9 @@ class TestSealFile:
     def test_that_is_gone_is_named_by_diagnose(self, alone):
         with away(seal_file(alone)):
             assert alone.situations() == ["SealLost"]
+            health.see(alone, "SealLost")
         assert alone.situations() == ["Serving"]
+        health.see_end(alone, "SealLost")
 
 
 def test_the_only_seal_stays_and_is_warned_of(alone):

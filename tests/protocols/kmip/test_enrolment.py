@@ -10,6 +10,7 @@ from kmip.core import enums
 from protocols.kmip import ttlv
 from protocols.kmip.kmip_site import done, enrol, key_id, run, stored_keys
 from protocols.kmip.ttlv import Connection, Refusal, attribute, identifier, item
+from support import health
 from support.audit_trail import exported
 from support.node import OTHER_ACCOUNT, eventually
 from support.people import new_user
@@ -71,6 +72,29 @@ def test_an_appliance_gets_in_with_its_own_certificate_until_that_is_removed(
             wire.get(uid)
     with enrol(node, "array", "--key", "alias/kmip/array", command="renew").connect(node) as wire:
         assert wire.locate() == [uid]
+
+
+def test_a_certificate_that_was_enrolled_by_fingerprint_warns_of_its_end(cluster, node, tmp_path):
+    certificate, key = own_certificate(tmp_path)
+    other, old = cluster.others(node)[0], fingerprint(certificate)
+    done(node, "kmip", "enrol", "pinned", "--fingerprint", old)
+    assert health.see(node, "KmipExpiryUnknown")["Subject"] == old
+    with Connection(other.kmip_port, certificate, key, node.authority) as wire:
+        wire.create()
+    assert not health.findings(node, "KmipExpiryUnknown")
+    health.see(node, "StoredKeysAtRisk")
+
+    other.restart()
+    finding = health.see(other, "KmipCertificateExpires", asked=node)
+    assert (finding["Subject"], finding["Severity"]) == (old, "Critical")
+    assert finding["Commands"][0]["Run"].startswith("keystead kmip renew pinned --out ")
+    renewed = enrol(node, "pinned", command="renew")
+    assert health.findings(node, "KmipCertificateExpires")[0]["Commands"] == []
+    with renewed.connect(other) as wire:
+        wire.locate()
+    [finding] = health.findings(node, "KmipCertificateExpires")
+    health.follow(node, finding, lambda _, words: done(node, *words[1:]))
+    health.see_end(other, "KmipCertificateExpires", asked=node)
 
 
 def test_a_client_without_a_certificate_is_logged(node):
