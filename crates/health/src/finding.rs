@@ -151,6 +151,10 @@ impl Finding {
     pub fn alert(&self) -> &'static str {
         match (self.severity, self.known_condition().and_then(Condition::own_alert)) {
             (Severity::Advice, _) => "none",
+            // Its own rule looks only three days ahead.
+            (Severity::Critical, _) if self.is(Condition::AuditLimitNears) => {
+                "KeysteadHealthCritical"
+            }
             (Severity::Critical, own) => own.unwrap_or("KeysteadHealthCritical"),
             (Severity::Warning, Some(own)) if self.deadline.is_none() => own,
             // The own rules for what expires give a shorter notice.

@@ -150,7 +150,8 @@ conditions! {
     /// The node drops undelivered audit records for space, or will within two months.
     AuditRecordsAtRisk: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
     /// Within two months, the trail reaches the size limit at which the node stops.
-    AuditLimitNears: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
+    AuditLimitNears: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out",
+        "KeysteadAuditNearLimit";
     /// The node may not drop undelivered audit records when its disk is full.
     DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
 
@@ -183,6 +184,10 @@ conditions! {
     AuditTreeRestarted: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditTreeRestarted"
         => "Run `keystead audit verify`. Unless the audit volume was replaced or restored, treat \
             it as tampering. The condition ends after a day.";
+    /// The node has dropped audit records before their time, to stay within audit.max_size.
+    AuditRecordsDropped: Warning, Member, "docs/audit/audit-storage.md", "KeysteadAuditRecordsDropped"
+        => "Raise audit.max_size. If you keep the records elsewhere, shorten audit.keep_for to \
+            what fits. The condition ends after a day.";
     /// More than 10,000 records of changes wait for a member to store them.
     AuditChangesWait: Warning, Cluster, "docs/recover/node-down.md", "KeysteadAuditChangesWait"
         => "Repair or remove the member that is down or cannot write its audit trail.";

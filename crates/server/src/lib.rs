@@ -10,9 +10,9 @@ mod explain;
 mod front;
 mod gauges;
 mod health;
-mod kmip_port;
 mod health_state;
 mod kmip_expiries;
+mod kmip_port;
 mod monitoring_port;
 mod readiness;
 mod rehearsal;
@@ -25,8 +25,8 @@ pub use explain::{ReinterpretedStatement, reinterpreted_statements};
 pub use front::{
     Frontend, FrontendOptions, KmipService, RegionSource, StartStep, is_from_web_page,
 };
-pub use kmip_port::kmip_port_states;
 pub use health::{answer_health_questions, watch_health};
+pub use kmip_port::kmip_port_states;
 pub use monitoring_port::MonitoringPort;
 pub use readiness::Readiness;
 pub use served_region::{RegionOptions, ServedRegion};

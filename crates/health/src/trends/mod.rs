@@ -18,10 +18,11 @@ const KEPT_MINUTES: usize = 15;
 /// A volume with so much room is not low, however large it is.
 const AMPLE_BYTES: f64 = 5e9;
 const INTERNAL_ERRORS: [&str; 3] = ["KMSInternalException", "InternalFailure", "ServiceFailure"];
-/// Counters of incidents. Their conditions last for a day.
-const INCIDENTS: &[(&str, Condition)] = &[
-    ("audit_delivery_gaps_total", Condition::AuditDeliveryGap),
-    ("audit_trees_restarted_total", Condition::AuditTreeRestarted),
+/// Counters of incidents, with their labels. Their conditions last for a day.
+const INCIDENTS: &[(&str, &str, Condition)] = &[
+    ("audit_dropped_total", "size", Condition::AuditRecordsDropped),
+    ("audit_delivery_gaps_total", "", Condition::AuditDeliveryGap),
+    ("audit_trees_restarted_total", "", Condition::AuditTreeRestarted),
 ];
 
 /// The metrics of the last quarter of an hour.
@@ -38,8 +39,8 @@ impl Trends {
     pub fn add(&mut self, metrics: &str, at: Instant, now: UnixMillis) {
         let reading = Reading::parse(metrics);
         self.incidents.retain(|_, last| now.0.abs_diff(last.0) < UnixMillis::DAY_MS);
-        for &(counter, condition) in INCIDENTS {
-            if reading.total(counter) > self.latest.total(counter) {
+        for &(counter, label, condition) in INCIDENTS {
+            if reading.value(counter, label) > self.latest.value(counter, label) {
                 self.incidents.insert(condition, now);
             }
         }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 const KEPT: &[(&str, &str)] = &[
     ("audit_damaged", ""),
     ("audit_delivery_gaps_total", ""),
+    ("audit_dropped_total", "reason"),
     ("audit_trees_restarted_total", ""),
     ("audit_waiting_changes", ""),
     ("automatic_seals", ""),

@@ -186,9 +186,14 @@ impl UnsealGate {
         lock(&self.state).metadata_while_sealed.is_some()
     }
 
+    /// Returns the seals while the node is sealed. Unlike `sealed_status`, it waits for no passphrase check.
+    pub fn seals_while_sealed(&self) -> Option<Vec<WrappedRootKey>> {
+        Some(lock(&self.state).metadata_while_sealed.as_ref()?.wrapped_root_keys.clone())
+    }
+
     /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
     pub fn sealed_status(&self) -> Option<SealedStatus> {
-        let roots = lock(&self.state).metadata_while_sealed.clone()?.wrapped_root_keys;
+        let roots = self.seals_while_sealed()?;
         let progress = lock(&self.secrets).progress(&roots);
         Some(SealedStatus { wrapped_root_keys: roots, progress })
     }

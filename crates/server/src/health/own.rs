@@ -112,9 +112,9 @@ fn conclude(readiness: &Readiness, mut found: Vec<Finding>, is_complete: bool) -
 }
 
 fn not_started(readiness: &Readiness) -> Finding {
-    let Some(sealed) = readiness.unseal_gate().and_then(|gate| gate.sealed_status()) else {
+    let Some(seals) = readiness.unseal_gate().and_then(|gate| gate.seals_while_sealed()) else {
         return Finding::of(Condition::Starting);
     };
-    let how = if has_manual_seal(&sealed.wrapped_root_keys) { "" } else { " --automatic" };
+    let how = if has_manual_seal(&seals) { "" } else { " --automatic" };
     Finding::of(Condition::Sealed).with_command(Place::Member, format!("keystead unseal{how}"))
 }

@@ -4,11 +4,11 @@
 //! The caller adds this member's name, and drops the advice of development nodes and drills.
 
 mod certificates;
-mod setup;
-mod space;
 mod disaster;
 mod expiry;
 mod service;
+mod setup;
+mod space;
 
 use keystead_health::Finding;
 use keystead_types::UnixMillis;
