@@ -69,18 +69,17 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     if keystead_test_hooks::ENABLED {
         tracing::warn!("this development build has hooks for tests; use a package in production");
     }
-    let sealed =
+    let restarts =
         keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();
-    if sealed && !signalled { restart_sealed() } else { Ok(()) }
+    if restarts && !signalled { restart() } else { Ok(()) }
 }
 
 /// Re-executes the program with the same arguments, so that none of this process's memory remains.
-fn restart_sealed() -> Result<()> {
-    tracing::info!("the node is sealed");
+fn restart() -> Result<()> {
     logging::flush();
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new("/proc/self/exe");
     command.arg0(arguments.next().unwrap_or_default());
-    Err(command.args(arguments).exec()).context("start again, sealed")
+    Err(command.args(arguments).exec()).context("start again")
 }

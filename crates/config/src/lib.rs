@@ -67,6 +67,9 @@ const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 const DEFAULT_USAGE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
 const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
+/// Most machines restart within this time.
+const DEFAULT_HEAL_AFTER: Duration = Duration::from_secs(300);
+const MIN_HEAL_AFTER: Duration = Duration::from_secs(5);
 
 /// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -155,6 +158,10 @@ pub struct ClusterConfig {
     pub learner: bool,
     /// Whether this node issues tokens with which operators can unseal other members.
     pub may_unseal_members: bool,
+    /// Whether this node takes part in healing.
+    pub heals: bool,
+    /// A voter that has been silent for this long loses its vote to a successor.
+    pub heal_after: Duration,
 }
 
 impl Config {
@@ -177,6 +184,9 @@ impl Config {
             if seed.contains("://") || !matches!(port, Some(Ok(_))) {
                 warnings.push(format!("{seed:?} is not HOST:PORT, such as kms-0.example:9471"));
             }
+        }
+        if !self.cluster.heals && self.cluster.heal_after != DEFAULT_HEAL_AFTER {
+            warnings.push("cluster.heal_after has no effect without cluster.heal".to_owned());
         }
         let everywhere = self.member_addr.is_some_and(|address| address.ip().is_unspecified());
         if everywhere && self.cluster.advertise.is_none() {
@@ -299,6 +309,7 @@ pub fn path_exists(path: &str) -> bool {
 }
 
 fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
+    let heal_after = read.parse_with("cluster", "heal_after", parse_duration)?;
     let cluster = ClusterConfig {
         advertise: read.text("cluster", "advertise")?,
         seeds: read.string_list("cluster", "seeds")?,
@@ -307,7 +318,12 @@ fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
         creates_on_request: read.flag("cluster", "create_on_request")?,
         learner: read.flag("cluster", "learner")?,
         may_unseal_members: read.flag("cluster", "unseal_members")?,
+        heals: read.flag("cluster", "heal")?,
+        heal_after: heal_after.unwrap_or(DEFAULT_HEAL_AFTER),
     };
+    if cluster.heal_after < MIN_HEAL_AFTER {
+        bail!("cluster.heal_after must be at least {MIN_HEAL_AFTER:?}");
+    }
     if cluster.bootstrap_expect.is_some() && cluster.join_secret_file.is_none() {
         bail!(
             "cluster.expect requires cluster.join_secret, by which new nodes authenticate each \

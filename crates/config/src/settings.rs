@@ -29,6 +29,16 @@ pub const SETTINGS: &[Setting] = &[
         "unseal_members",
         "let operators unseal other members with tokens of this node; default: false",
     ),
+    (
+        "cluster",
+        "heal",
+        "replace dead voters and damaged databases, and hand over when the disk hangs; default: false",
+    ),
+    (
+        "cluster",
+        "heal_after",
+        "with heal: how long a voter must be silent to lose its vote to a new member; default: 5m",
+    ),
     ("cluster", "heartbeat_interval", "time between the leader's heartbeats; default: 100ms"),
     (
         "cluster",

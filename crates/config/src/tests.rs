@@ -192,6 +192,16 @@ fn read_mode_defaults_to_strict_and_can_be_bounded() {
 }
 
 #[test]
+fn healing_is_off_by_default_and_its_delay_is_checked() {
+    let cluster = |lines: &str| parse(&format!("{MINIMAL_CONFIG}\n[cluster]\n{lines}"));
+    assert!(!cluster("").unwrap().cluster.heals);
+    assert_eq!(cluster("heal = true").unwrap().cluster.heal_after, Duration::from_secs(300));
+    let warnings = cluster("heal_after = \"1h\"").unwrap().warnings();
+    assert!(warnings.iter().any(|warning| warning.contains("no effect without cluster.heal")));
+    assert!(cluster("heal = true\nheal_after = \"1s\"").is_err());
+}
+
+#[test]
 fn raft_timings_are_checked_against_each_other() {
     let timings = |lines: &str| {
         parse(&format!("{MINIMAL_CONFIG}\n[cluster]\n{lines}")).map(|config| config.timings)

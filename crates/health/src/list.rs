@@ -129,6 +129,15 @@ conditions! {
 
     // Members that heal, and disks that hang.
 
+    /// A sync of the node's data disk does not end.
+    DiskHangs: Critical, Member, "docs/operate/healing.md#a-disk-hangs";
+    /// The node's database is damaged, and the cluster has not confirmed that it may join again.
+    HealingWaits: Critical, Member, "docs/operate/healing.md#if-the-node-waits";
+    /// The node has set a damaged database aside, which still takes space.
+    DataSetAside: Warning, Member, "docs/operate/healing.md#a-database-is-damaged";
+    /// The setting `cluster.heal` is off.
+    HealingOff: Advice, Member, "docs/operate/healing.md#turn-it-on";
+
     // The setup that members share.
 
     /// A member's settings differ from those of its cluster.

@@ -12,6 +12,7 @@ use futures::{FutureExt, StreamExt};
 use keystead_audit::AuditTrail;
 use keystead_audit_store::{LogName, Position, Record, Store, split_lines};
 use keystead_config::Config;
+use keystead_lifecycle::recovery::damaged_data;
 use keystead_recovery::{Inventory, Place, Problem};
 
 use crate::audit::open_audit;
@@ -22,7 +23,7 @@ const PLAIN_FILE_HEAD_BYTES: u64 = 1 << 20;
 
 #[derive(Default)]
 pub struct Search {
-    /// Describes a place that has audit records, backups or an archive.
+    /// Describes a place that has audit records, backups, an archive or a damaged database.
     pub found: Option<String>,
     /// The places that cannot be read. They do not prevent a first start: a bucket may be set up later.
     pub failures: Vec<Failure>,
@@ -55,6 +56,10 @@ pub async fn search_before_init(config: &Config) -> anyhow::Result<Search> {
 }
 
 async fn search(config: &Config, audit: Option<Arc<AuditTrail>>) -> Search {
+    if let Some(folder) = damaged_data(&config.data_dir).unwrap_or_default().first() {
+        let found = Some(format!("a damaged database in {}", folder.display()));
+        return Search { found, ..Search::default() };
+    }
     let mut searches = FuturesUnordered::new();
     if let Some(audit) = audit
         && let Some(dir) = audit.store().map(|store| store.dir().display().to_string())

@@ -3,6 +3,7 @@
 
 mod admin_listeners;
 pub mod audit;
+mod damaged_database;
 pub mod declared;
 pub mod dev;
 pub mod earlier_cluster;

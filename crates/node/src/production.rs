@@ -27,12 +27,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin_listeners::AdminListeners;
 use crate::audit::open_audit;
+use crate::damaged_database::DamagedDatabase;
 use crate::serve::{self, RunningRegions};
 use crate::setup::{load_kmip_tls, load_operator_tls, load_tls};
 use crate::signals::{ShutdownSignals, reopen_on_sighup};
 use crate::start::{StartedNode, StartingNode};
 
-/// Runs a node until it stops. Returns whether it stopped because an operator sealed it.
+/// Runs a node until it stops. Returns whether the program must start again: an operator has sealed
+/// the node, or the node has set a damaged database aside.
 pub async fn run(
     config: &Config,
     file: &Path,
@@ -64,16 +66,20 @@ pub async fn run(
     if let Some(exporters) = exporters {
         exporters.stop().await;
     }
-    ran.map(|()| *closing.borrow())
+    let (has_set_data_aside, is_sealed) = (ran?, *closing.borrow());
+    if is_sealed {
+        tracing::info!("the node is sealed");
+    }
+    Ok(has_set_data_aside || is_sealed)
 }
 
-/// Runs a node until it receives a signal or fails.
+/// Runs a node until it receives a signal or fails. Returns whether it has set its data aside.
 async fn run_node(
     (config, config_file): (&Config, &Path),
     mut signals: ShutdownSignals,
     (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
-) -> Result<()> {
+) -> Result<bool> {
     let clients = Listener::bind(config.client_addr, load_tls(config)?)
         .await?
         .with_proxies(config.proxies.clone());
@@ -105,6 +111,7 @@ async fn run_node(
         serve::start_monitoring_listener(config.monitoring_addr, false, reported, exporters)
             .await?;
 
+    let mut has_admin_socket = false;
     let starting = async {
         let mut node = StartingNode::new(config, config_file, audit.clone(), peers)?;
         let joining = StartStep::Joining.run(&clients, node.join_or_bootstrap().boxed()).boxed();
@@ -113,6 +120,7 @@ async fn run_node(
             None => joining.await?,
         };
         let admin = AdminListeners::open(config, operators, &readiness, &audit).await?;
+        has_admin_socket = true;
         let (seals, received_root) = node.unseal(&clients, &gate).await?;
         let loading = async {
             let started = node.start((&seals, received_root), bootstraps).await?;
@@ -125,15 +133,26 @@ async fn run_node(
     };
     let started = tokio::select! {
         started = starting => started,
-        () = signals.recv() => return Ok(()),
+        () = signals.recv() => return Ok(false),
     };
+    if let Some(damaged) = started.as_ref().err().and_then(|it| DamagedDatabase::behind(it, config))
+    {
+        if !has_admin_socket {
+            AdminListeners::open(config, None, &readiness, &audit).await?;
+        }
+        let healing = damaged.set_aside_when_confirmed(&readiness).boxed();
+        return tokio::select! {
+            healed = StartStep::Joining.run(&clients, healing) => healed.map(|()| true),
+            () = signals.recv() => Ok(false),
+        };
+    }
     let (started, admin) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
     let StartedNode { region, peer_listener_task: peers, region_listener } = started;
     let regions = vec![region.clone()];
     let kmip = match bind_kmip_listener(config, kmip_tls).await {
         Ok(listener) => listener,
-        Err(error) => return serve::shut_down(&regions, Err(error)).await,
+        Err(error) => return serve::shut_down(&regions, Err(error)).await.map(|()| false),
     };
     readiness.mark_started(regions.clone());
     keystead_server::answer_health_questions(&readiness);
@@ -166,7 +185,7 @@ async fn run_node(
         serve_all(config, running, (clients, kmip, admin, region_listener), signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");
-    Ok(())
+    Ok(false)
 }
 
 /// Serves clients, KMIP clients, operators and other Regions until the node stops.

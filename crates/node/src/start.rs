@@ -161,6 +161,9 @@ impl<'a> StartingNode<'a> {
         let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
         let served = ServedRegion::new(opened?.with_settings(settings), audit.clone(), options);
         let ServedRegion { server: region, peer_exchange: exchange, .. } = &*served;
+        if config.cluster.heals {
+            cluster::enable_healing(region, config.cluster.heal_after);
+        }
         let (opening, automatic) = (region.clone(), config.seals.clone());
         tokio::spawn(keep_seals_open(opening, automatic));
         let taking_part = async {

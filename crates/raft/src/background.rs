@@ -1,5 +1,5 @@
 //! The background tasks of a node: barrier rounds, clock and disk checks, rows, snapshots,
-//! rollback detection, and comparisons of states and of histories.
+//! rollback detection, healing, and comparisons of states and of histories.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +52,8 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(compare_states(Arc::clone(core))),
         tokio::spawn(compare_histories(Arc::clone(core))),
         tokio::spawn(Arc::clone(core).keep_service_record()),
+        tokio::spawn(Arc::clone(core).hand_over_when_disk_hangs()),
+        tokio::spawn(Arc::clone(core).complete_interrupted_changes()),
     ]
 }
 

@@ -89,9 +89,6 @@ impl Node {
 
     /// Whether a majority of the voters remains if the `absent` members are down.
     pub fn has_majority_without(&self, absent: &[NodeId]) -> bool {
-        let membership = self.core.membership();
-        let is_there = |id: &&u64| !absent.contains(&NodeId(**id));
-        let mut sets = membership.membership().get_joint_config().iter();
-        sets.all(|voters| 2 * voters.iter().filter(is_there).count() > voters.len())
+        self.core.has_majority_without(absent)
     }
 }

@@ -73,6 +73,8 @@ impl Core {
                 self.leave_consensus(Fork::shown_by(format!("node {caller}"))).await;
             }
             self.note_silent_members(&silent);
+            let has_majority = self.has_majority_without(&silent);
+            self.healer.note_round(&silent, has_majority, self.clock.monotonic());
             let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
             self.hand_over_if_unreachable(&complaining).await;
             self.compare_with_replacements(&silent).await;

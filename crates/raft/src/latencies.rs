@@ -21,7 +21,7 @@ struct Samples {
 
 impl Latencies {
     pub(crate) fn begin_sync(&self, now: Instant) {
-        self.lock().syncing_since = Some(now);
+        self.lock().syncing_since.get_or_insert(now);
     }
 
     pub(crate) fn record_sync(&self, took: Duration) {

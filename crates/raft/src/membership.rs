@@ -157,7 +157,7 @@ impl Core {
                 self.apply_change(ChangeMembers::SetNodes(nodes)).await?;
             }
             (MembershipStatus::Learner, _) if !learner && self.has_caught_up(id) => {
-                return self.promote(id).await;
+                return self.grant_vote(id).await;
             }
             // The promotion stopped in the joint membership. Nothing else would complete it.
             (MembershipStatus::Voter, _)
@@ -190,7 +190,19 @@ impl Core {
     }
 
     /// Promotes a learner to voter. If a dead member has the same name, removes that member.
-    async fn promote(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
+    pub(crate) async fn promote(
+        &self,
+        id: NodeId,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        self.promote_in_place_of(id, None).await
+    }
+
+    /// Like `promote`, and also removes the voter `dead` in the same joint change.
+    pub(crate) async fn promote_in_place_of(
+        &self,
+        id: NodeId,
+        dead: Option<NodeId>,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         match self.membership_status(id) {
             MembershipStatus::Voter if !is_joint(&membership) => {
@@ -207,7 +219,8 @@ impl Core {
             MembershipStatus::Learner => {}
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
-        let replaced = self.members_to_replace(id, &name.unwrap_or_default())?;
+        let mut replaced = self.members_to_replace(id, &name.unwrap_or_default())?;
+        replaced.extend(dead.map(|dead| dead.0));
         // Send only the difference. A complete voter set would remove any node that another request
         // has promoted since `membership` was read.
         let change = ChangeMembers::Batch(vec![
@@ -338,7 +351,7 @@ impl Core {
 
     /// Waits until this leader has committed an entry of its own term, and a majority confirms it.
     /// Before that, a membership of an earlier leader may still win against the one in this log.
-    async fn wait_at_barrier(&self) -> Result<(), MembershipChangeError> {
+    pub(crate) async fn wait_at_barrier(&self) -> Result<(), MembershipChangeError> {
         let view = self.view_rounds.wait_for_round(self.clock.monotonic() + CHANGE_TIMEOUT).await;
         if view.is_ok() && self.is_leader() {
             return Ok(());
@@ -346,7 +359,7 @@ impl Core {
         Err(MembershipChangeError::NoLeader { leader: None })
     }
 
-    async fn apply_change(
+    pub(crate) async fn apply_change(
         &self,
         change: ChangeMembers<u64, Member>,
     ) -> Result<(), MembershipChangeError> {
@@ -392,13 +405,13 @@ impl Core {
 }
 
 /// Whether the membership is joint: a change of voters is in progress or was interrupted.
-fn is_joint(membership: &StoredMembership) -> bool {
+pub(crate) fn is_joint(membership: &StoredMembership) -> bool {
     membership.membership().get_joint_config().len() > 1
 }
 
 /// Returns the voters. In a joint membership, returns only the new voters, so that the next change
 /// does not restore a voter that is being removed.
-fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
+pub(crate) fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }
 
@@ -408,7 +421,7 @@ fn unconfirmed() -> MembershipChangeError {
     )
 }
 
-fn change_in_progress() -> MembershipChangeError {
+pub(crate) fn change_in_progress() -> MembershipChangeError {
     MembershipChangeError::Refused("another membership change is in progress; try again".into())
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::advice::advise_if_damaged;
+use crate::advice::{advise_if_damaged, is_damage};
 use crate::background;
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
@@ -29,6 +29,7 @@ use crate::divergence::Divergence;
 use crate::election_grace::ElectionGrace;
 use crate::erase::{self, EraseError};
 use crate::fork_claims::ForkClaims;
+use crate::healer::Healer;
 use crate::health::Health;
 use crate::inbox::Inbox;
 use crate::latencies::Latencies;
@@ -71,6 +72,13 @@ pub enum StartError {
     /// Raft did not start or did not recover.
     #[error("consensus cannot start: {0}")]
     Raft(String),
+}
+
+impl StartError {
+    /// Whether stored data is damaged or missing. A rollback is no damage.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Storage(error) if is_damage(error))
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -168,6 +176,7 @@ impl Node {
                 started_at: clock.boottime(),
                 vote_at_start: log.vote(),
                 health,
+                healer: Healer::default(),
                 clock,
                 entropy: options.entropy,
                 disk: options.disk_guard,

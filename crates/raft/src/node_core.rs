@@ -20,6 +20,7 @@ use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::election_grace::ElectionGrace;
 use crate::fork_claims::ForkClaims;
+use crate::healer::Healer;
 use crate::health::Health;
 use crate::history::History;
 use crate::latencies::Latencies;
@@ -63,6 +64,7 @@ pub(crate) struct Core {
     pub(crate) started_at: Instant,
     pub(crate) vote_at_start: Option<Vote>,
     pub(crate) health: Health,
+    pub(crate) healer: Healer,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) disk: DiskGuard,
@@ -122,6 +124,14 @@ impl Core {
     /// Returns the effective membership of this node.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         Arc::clone(&self.server_metrics.borrow_watched().membership_config)
+    }
+
+    /// Whether a majority of the voters remains if the `absent` members are down.
+    pub(crate) fn has_majority_without(&self, absent: &[NodeId]) -> bool {
+        let membership = self.membership();
+        let is_there = |id: &&u64| !absent.contains(&NodeId(**id));
+        let mut sets = membership.membership().get_joint_config().iter();
+        sets.all(|voters| 2 * voters.iter().filter(is_there).count() > voters.len())
     }
 
     /// Returns the leader, as far as this node knows.

@@ -51,7 +51,8 @@ impl Core {
         )))
     }
 
-    async fn is_followed_by(&self, id: u64) -> bool {
+    /// Whether a member follows this leader now, and has stored all that the leader has applied.
+    pub(crate) async fn is_followed_by(&self, id: u64) -> bool {
         if id == self.node_id.0 {
             return true;
         }

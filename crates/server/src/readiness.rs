@@ -30,6 +30,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Readiness {
     /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<ServedRegion>>>,
+    healing_obstacle: watch::Sender<Option<String>>,
     unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     pub(crate) certificates: NodeCertificates,
@@ -78,6 +79,7 @@ impl Readiness {
     pub fn starting() -> Self {
         Self {
             regions: OnceLock::new(),
+            healing_obstacle: watch::Sender::new(None),
             unseal_gate: None,
             audit: None,
             certificates: NodeCertificates::default(),
@@ -135,6 +137,15 @@ impl Readiness {
             Some(unsealer) if unsealer.is_awaiting_unseal() => NotReady::Sealed,
             _ => NotReady::Starting,
         }
+    }
+
+    /// Returns why a node with a damaged database cannot join again yet.
+    pub fn healing_obstacle(&self) -> Option<String> {
+        self.healing_obstacle.borrow().clone()
+    }
+
+    pub fn set_healing_obstacle(&self, why: String) {
+        self.healing_obstacle.send_replace(Some(why));
     }
 
     /// Marks the process as started with these Regions, which never change afterwards.

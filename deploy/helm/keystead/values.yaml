@@ -7,6 +7,8 @@ createCluster: true
 region: eu-central-1
 # 3, 5 or 7. After you have lowered it, remove the stopped members with `keystead cluster remove`.
 replicas: 3
+# Whether the members heal: for example, a pod sets a damaged database aside and joins again. Needs 0.6.0.
+heal: false
 
 image:
   repository: keystead

@@ -352,7 +352,8 @@ impl Installation {
         if config.cluster.learner {
             return Ok(());
         }
-        let voters = unit::wait_for_voters(&config.data_dir, expected_voters).await?;
+        let succession = config.cluster.heals.then_some(config.cluster.heal_after);
+        let voters = unit::wait_for_voters(&config.data_dir, expected_voters, succession).await?;
         print_escaped(&format!("The cluster serves. Its voters: {}.", voters.join(", ")))
     }
 

@@ -9,7 +9,11 @@ use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::MembersRequest;
 use keystead_server::admin::AdminSocket;
 
+use crate::output::print_escaped;
+
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// A learner usually has its vote within this time.
+const USUAL_JOIN: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub fn has_systemd() -> bool {
@@ -32,13 +36,28 @@ pub fn reload_units() -> Result<()> {
 }
 
 /// Waits until this node serves as a voter, in a cluster of at least `count` voters. Returns the
-/// voters' names.
-pub async fn wait_for_voters(data_dir: &Path, count: usize) -> Result<Vec<String>> {
-    let deadline = Instant::now() + JOIN_TIMEOUT;
+/// voters' names. A learner gets the time `succession` on top, in which a dead voter loses its vote.
+pub async fn wait_for_voters(
+    data_dir: &Path,
+    count: usize,
+    mut succession: Option<Duration>,
+) -> Result<Vec<String>> {
+    let (began, mut limit) = (Instant::now(), JOIN_TIMEOUT);
     loop {
+        if let Some(wait) = succession
+            && began.elapsed() >= USUAL_JOIN
+            && is_learner(data_dir).await.unwrap_or(false)
+        {
+            (succession, limit) = (None, limit.saturating_add(wait));
+            print_escaped(&format!(
+                "The node has joined, and waits for its vote. If a voter is down, this node takes \
+                 its place within {} seconds.",
+                wait.as_secs()
+            ))?;
+        }
         match voters(data_dir, count).await {
             Ok(names) => return Ok(names),
-            Err(error) if Instant::now() >= deadline => {
+            Err(error) if began.elapsed() >= limit => {
                 return Err(error).context(
                     "the service is installed and keeps trying, but the cluster is not complete \
                      yet; run `sudo keystead diagnose` on each machine",
@@ -47,6 +66,12 @@ pub async fn wait_for_voters(data_dir: &Path, count: usize) -> Result<Vec<String
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
+}
+
+async fn is_learner(data_dir: &Path) -> Result<bool> {
+    let mut client = AdminClient::connect_local(&data_dir.join(AdminSocket::FILE_NAME)).await?;
+    let members = client.api().members(MembersRequest::default()).await.into_message()?.members;
+    Ok(members.iter().any(|member| member.self_ && !member.voter))
 }
 
 async fn voters(data_dir: &Path, count: usize) -> Result<Vec<String>> {

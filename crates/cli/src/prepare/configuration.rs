@@ -12,6 +12,7 @@ pub fn of_member(kit: &Kit, host: &str) -> String {
     let address = |host: &str| format!("\"{host}:{MEMBER_PORT}\"");
     let advertise = address(host);
     let seeds = Vec::from_iter(kit.machines.iter().map(|host| address(host))).join(", ");
+    let heal = self_maintenance(kit, "heal");
     let mut text = shared_settings(kit, host);
     text.push_str(&format!(
         r#"peers = ":{MEMBER_PORT}"
@@ -20,7 +21,7 @@ pub fn of_member(kit: &Kit, host: &str) -> String {
 advertise = {advertise}
 seeds = [{seeds}]
 join_secret = "/etc/keystead/join.secret"
-
+{heal}
 [backup]
 folder = "/var/backups/keystead"
 "#

@@ -137,6 +137,7 @@ fn the_kit_gives_a_new_machine_the_same_secrets_and_a_certificate_of_the_same_ca
     assert_eq!(config.cluster.advertise.unwrap(), "10.0.0.3:9471");
     assert_eq!(config.cluster.seeds.len(), 4);
     assert_eq!(config.cluster.bootstrap_expect, None);
+    assert!(config.cluster.heals);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! an existing cluster, or creates one as soon as the configured number of new nodes is present.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ use zeroize::Zeroizing;
 
 use super::ca::CaError;
 use super::creation::{CreationRequest, EARLIER_CLUSTER_ADVICE, describe_earlier_cluster};
-use super::identity::{IdentityFileError, NodeKey};
+use super::identity::{IDENTITY_DIR, IdentityFileError, NodeKey};
 use super::token;
 use crate::boot::DATABASE_DIR;
 use crate::join_credential::JoinCredential;
@@ -348,6 +349,9 @@ fn init_member_data_dir(
     }
     std::fs::create_dir_all(data_dir).map_err(RegionError::from)?;
     credentials.store(data_dir, &admission.certificate, &[&admission.ca_certificate])?;
+    // A directory with metadata and no certificate would pass for a bootstrap that was interrupted.
+    let synced = File::open(data_dir.join(IDENTITY_DIR)).and_then(|folder| folder.sync_all());
+    synced.map_err(RegionError::from)?;
     // Write the node metadata last, because its presence means that the node has joined.
     let store = RocksStore::open(&data_dir.join(DATABASE_DIR)).map_err(RegionError::from)?;
     format.write(&store).map_err(RegionError::from)?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
+use keystead_raft::MemberClaim;
 use keystead_raft::peer::{ClusterIdentity, IdentityError, NodeTlsIdentity};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
@@ -19,6 +20,7 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use zeroize::Zeroizing;
 
 use super::ca::{self, CaError, ClusterCa};
+use crate::boot::DATABASE_DIR;
 use crate::cluster::ca::load_ca;
 
 pub(crate) const IDENTITY_DIR: &str = "peer";
@@ -107,6 +109,12 @@ impl NodeKey {
 /// formatted; the node that creates a cluster gets one after the cluster exists.
 pub fn has_identity(data_dir: &Path) -> bool {
     data_dir.join(IDENTITY_DIR).join(CERT_FILE).exists()
+}
+
+/// Reads who the node of a data directory is, without opening its database.
+pub fn read_member_claim(name: &str, data_dir: &Path) -> io::Result<MemberClaim> {
+    let certificate = fs::read(data_dir.join(IDENTITY_DIR).join(CERT_FILE))?;
+    MemberClaim::read(name, &certificate, &data_dir.join(DATABASE_DIR))
 }
 
 /// Loads this node's key and certificates. If the files are missing, generates a key and has the

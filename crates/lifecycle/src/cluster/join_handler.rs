@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use keystead_audit::{AuditTrail, Commit, Event, Operator, Parameters};
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
+use keystead_raft::MemberClaim;
 use keystead_raft::peer::join::{
     Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
@@ -84,6 +85,10 @@ impl JoinHandler for MemberJoinHandler {
 
     async fn state(&self, caller: StateCaller) -> io::Result<Option<OutgoingState>> {
         self.state_sender.send(self.region.node(), &self.name, caller).await
+    }
+
+    async fn confirm_member(&self, claim: MemberClaim) -> Result<(), String> {
+        self.region.node().confirm_damaged_member(&claim).await.map_err(|error| error.to_string())
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {

@@ -11,6 +11,7 @@ mod ca_rotation;
 mod creation;
 mod discovery;
 mod enrol;
+mod healing_records;
 mod identity;
 mod join_handler;
 mod machine_record;
@@ -27,9 +28,10 @@ pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
+pub use healing_records::enable_healing;
 pub(crate) use identity::IDENTITY_DIR;
-pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
+pub use identity::{ensure_ca, read_member_claim};
 pub use join_handler::{MemberJoinHandler, issue_admission};
 pub use keystead_raft::peer::{MemberState, StateAnswer, ask_for_state};
 pub use machine_record::keep_machine_recorded;

@@ -24,6 +24,8 @@ use crate::diverged_state;
 /// The prefix of a directory name. Recovery builds the new store in that directory and then swaps
 /// the two stores, so the directory ends up with the old store.
 const OLD_DATA_DIR_PREFIX: &str = "before-recovery";
+/// Begins with `OLD_DATA_DIR_PREFIX`, so that recovery and erasure know these directories too.
+const DAMAGED_DATA_DIR_PREFIX: &str = "before-recovery-damaged-database";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecoveredNode {
@@ -98,8 +100,29 @@ impl RecoverySource {
 /// Moves the state and the certificate of a stopped node into a new directory inside `folder`, and returns
 /// that. The node can then join as a new member.
 pub fn set_aside(folder: &Path) -> Result<PathBuf, RecoveryError> {
-    let aside = folder.join(format!("{OLD_DATA_DIR_PREFIX}-{}", lower_hex(&random::bytes::<8>()?)));
+    set_aside_as(OLD_DATA_DIR_PREFIX, folder)
+}
+
+/// Like [`set_aside`], for a node that heals. After a power cut before the database has moved, the
+/// node finds the damage again. After a later one, it has no state and joins.
+pub fn set_damaged_data_aside(folder: &Path) -> Result<PathBuf, RecoveryError> {
+    set_aside_as(DAMAGED_DATA_DIR_PREFIX, folder)
+}
+
+/// Lists the directories that [`set_damaged_data_aside`] has made.
+pub fn damaged_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = leftover_data(folder)?;
+    found.retain(|path| {
+        path.file_name().unwrap_or_default().to_string_lossy().starts_with(DAMAGED_DATA_DIR_PREFIX)
+    });
+    found.sort();
+    Ok(found)
+}
+
+fn set_aside_as(prefix: &str, folder: &Path) -> Result<PathBuf, RecoveryError> {
+    let aside = folder.join(format!("{prefix}-{}", lower_hex(&random::bytes::<8>()?)));
     fs::create_dir(&aside)?;
+    File::open(folder)?.sync_all()?;
     // The snapshots go first, because a new member would install one that is left.
     move_if_present(SNAPSHOTS_DIR, folder, &aside)?;
     move_if_present(DATABASE_DIR, folder, &aside)?;
@@ -116,6 +139,7 @@ fn finish_setting_aside(folder: &Path, aside: &Path) -> io::Result<()> {
 fn move_if_present(name: &str, from: &Path, to: &Path) -> io::Result<()> {
     if from.join(name).try_exists()? {
         fs::rename(from.join(name), to.join(name))?;
+        File::open(to)?.sync_all()?;
         File::open(from)?.sync_all()?;
     }
     Ok(())

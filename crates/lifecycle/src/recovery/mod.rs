@@ -14,7 +14,10 @@ mod error;
 mod incarnation;
 mod source;
 
-pub use data_dir::{RecoveredNode, inspect, is_unfinished_recovery, leftover_data, set_aside};
+pub use data_dir::{
+    RecoveredNode, damaged_data, inspect, is_unfinished_recovery, leftover_data, set_aside,
+    set_damaged_data_aside,
+};
 pub use error::RecoveryError;
 pub use incarnation::{Beginning, NewIdentity};
 pub use source::{RecoverySource, StoppedNode};

@@ -51,6 +51,11 @@ impl ProtoCodec for Watermark {
     }
 }
 
+/// Returns the last log entry that a stored watermark names.
+pub(crate) fn acknowledged_entry(watermark: &[u8]) -> io::Result<Option<LogId>> {
+    Ok(Watermark::decode(watermark.to_vec(), "note of what was promised")?.last_log_id)
+}
+
 /// Keeps the stored watermark up to date.
 pub(super) struct WatermarkStore {
     store: Arc<dyn Store>,

@@ -122,6 +122,7 @@ impl Syncer {
 
     fn sync_without_thread(self: &Arc<Self>, done: SyncWaiter) {
         let (syncer, began) = (Arc::clone(self), self.clock.monotonic());
+        self.latencies.begin_sync(began);
         self.store
             .sync_then(Box::new(move |synced| syncer.finish_sync(began, vec![done], || synced)));
     }

@@ -30,6 +30,7 @@ use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
 
+pub(crate) use ack_watermark::acknowledged_entry;
 pub(crate) use reader::LogReader;
 
 /// Row keys in the column `raft_meta`. The key 0x01 is taken by `crate::format`.

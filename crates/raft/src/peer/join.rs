@@ -37,14 +37,15 @@ use super::member_state::{self, OutgoingState, StateCaller};
 use super::proto::join_client::JoinClient;
 use super::proto::state_part::Part;
 use super::{ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
+use crate::member_claim::MemberClaim;
 
 pub use crate::cluster_identity::root_key_aad;
 
 /// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
-const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
-const RESPONDER_LABEL: &[u8] = b"keystead.v1.join.host";
+pub(super) const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
+pub(super) const RESPONDER_LABEL: &[u8] = b"keystead.v1.join.host";
 pub(super) const STATE_CALLER_LABEL: &[u8] = b"keystead.v1.state.caller";
 pub(super) const STATE_RESPONDER_LABEL: &[u8] = b"keystead.v1.state.host";
 /// Takes the place of a token's public part, which has 16 or 24 bytes, in the derivation.
@@ -224,6 +225,11 @@ pub trait JoinHandler: Send + Sync + 'static {
         keys: &[u8],
     ) -> Result<Vec<u8>, String>;
 
+    /// Confirms that a member with a damaged database may set it aside and join again.
+    async fn confirm_member(&self, _claim: MemberClaim) -> Result<(), String> {
+        Err("it is no member itself".into())
+    }
+
     /// Returns the keys of a member.
     fn keyring(&self) -> Option<&Keyring> {
         None
@@ -375,7 +381,7 @@ fn decode_admission(answer: proto::JoinResponse) -> Option<Admission> {
     })
 }
 
-async fn await_response<T>(
+pub(super) async fn await_response<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, JoinRequestError> {
     match timeout(REQUEST_TIMEOUT, call).await {
@@ -554,6 +560,26 @@ impl proto::join_server::Join for JoinService {
         let added = self.handler.add_seal(NodeId(node_id), &token, root.into()).await;
         added.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::AddSealResponse { proof: secret.prove(RESPONDER_LABEL, &binding) }))
+    }
+
+    async fn confirm_member(
+        &self,
+        request: Request<proto::ConfirmMemberRequest>,
+    ) -> Result<Response<proto::ConfirmMemberResponse>, Status> {
+        let (binding, secret) = self.authenticate(&request, &request.get_ref().proof, &[])?;
+        let asked = request.into_inner();
+        let cluster = <[u8; 16]>::try_from(&asked.cluster_id[..]).map(ClusterId::new);
+        let cluster = cluster.map_err(|_| Status::invalid_argument("a cluster id has 16 bytes"))?;
+        let incarnation = Incarnation(asked.incarnation);
+        let claim = MemberClaim {
+            cluster_identity: ClusterIdentity { cluster, incarnation },
+            node: NodeId(asked.node_id),
+            name: asked.name,
+            watermark: asked.watermark.into(),
+        };
+        self.handler.confirm_member(claim).await.map_err(Status::failed_precondition)?;
+        let proof = secret.prove(RESPONDER_LABEL, &binding);
+        Ok(Response::new(proto::ConfirmMemberResponse { proof }))
     }
 
     async fn unseal(

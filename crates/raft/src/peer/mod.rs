@@ -6,6 +6,7 @@
 //! ```
 
 mod client;
+mod confirmation_request;
 mod connector;
 mod convert;
 mod identify;
@@ -25,6 +26,7 @@ mod tls;
 
 pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
+pub use confirmation_request::ask_for_confirmation;
 pub use identify::{ShownIdentity, identify};
 pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;

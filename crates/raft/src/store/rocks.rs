@@ -75,6 +75,11 @@ impl RocksStore {
         Ok(Self { path: path.to_owned(), db, watermark })
     }
 
+    /// Reads the watermark of the store in this directory, without opening the database.
+    pub(crate) fn read_watermark_in(path: &Path) -> io::Result<Option<Vec<u8>>> {
+        WatermarkFile::read_once(&path.join(WATERMARK_FILE))?.read()
+    }
+
     /// Copies all rows into memory.
     pub fn to_memory(&self) -> io::Result<MemStore> {
         let copy = MemStore::new();

@@ -92,6 +92,9 @@ earlier images start.
 - {name: {{ . }}, value: "true"}
 {{- end }}
 {{- end }}
+{{- if and .Values.heal (not (has "KEYSTEAD_CLUSTER_HEAL" $overridden)) }}
+- {name: KEYSTEAD_CLUSTER_HEAL, value: "true"}
+{{- end }}
 {{- if and .Values.seal.file.secret (not (has "KEYSTEAD_SEAL_PATH" $overridden)) (not (has "KEYSTEAD_SEAL_COPIED_FROM" $overridden)) }}
 - {name: KEYSTEAD_SEAL_COPIED_FROM, value: /run/keystead-seal}
 {{- end }}

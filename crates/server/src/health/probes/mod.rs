@@ -6,6 +6,7 @@
 mod certificates;
 mod disaster;
 mod expiry;
+mod healing;
 mod service;
 mod setup;
 mod space;
@@ -19,7 +20,9 @@ use crate::readiness::Readiness;
 
 /// Runs the probes that also work while the node is sealed or starts. They must not block.
 pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding> {
-    certificates::of_process(readiness, now)
+    let mut found = certificates::of_process(readiness, now);
+    found.extend(healing::waits(readiness));
+    found
 }
 
 /// Runs the probes that read only memory. They must not block, not even while a disk hangs.
@@ -31,6 +34,8 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(disaster::find(facts));
 
     // Members that heal, and disks that hang.
+    found.extend(healing::disk_hangs(facts));
+    found.extend(healing::is_off(facts));
 
     // The setup that members share.
     found.extend(setup::in_memory(facts));
@@ -48,6 +53,7 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     expiry::keep_kmip_dates(facts);
 
     // Data that was set aside.
+    found.extend(healing::data_set_aside(facts));
 
     // The space of the audit trail.
     found.extend(space::on_disk(facts));

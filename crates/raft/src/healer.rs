@@ -1,0 +1,98 @@
+//! The settings of healing, and what a node remembers for it. `crate::healing` has the decisions.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use keystead_types::NodeId;
+use tokio::time::{Instant, timeout};
+
+/// An act waits this long for its record. A node whose disk hangs may never see it applied.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+/// A longer round of calls means that this node stood still, which says nothing about the others.
+const MAX_ROUND: Duration = Duration::from_secs(30);
+
+/// What a node is about to do without an operator. Each member has its id and its name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HealingAct {
+    PassVote { dead: (NodeId, String), successor: (NodeId, String) },
+    ConfirmDamagedMember { member: (NodeId, String) },
+    HandOver { leader: (NodeId, String), term: u64 },
+}
+
+#[derive(Clone)]
+pub struct HealingOptions {
+    /// A voter that has been silent for this long loses its vote to a successor.
+    pub dead_after: Duration,
+    /// Records an act before it begins, so that a power cut leaves no act without a record.
+    pub record: Arc<dyn Fn(HealingAct) -> BoxFuture<'static, ()> + Send + Sync>,
+}
+
+#[derive(Default)]
+pub(crate) struct Healer {
+    /// Unset while healing is off.
+    pub(crate) options: OnceLock<HealingOptions>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    silences: BTreeMap<NodeId, Duration>,
+    last_round: Option<Instant>,
+    last_act: Option<HealingAct>,
+}
+
+impl Healer {
+    /// Takes the members that did not answer in a round of calls. Without a majority the fault may
+    /// be this node's, so the time of such a round does not count.
+    pub(crate) fn note_round(&self, silent: &[NodeId], has_majority: bool, now: Instant) {
+        let mut state = self.lock();
+        let round = state.last_round.replace(now).map(|last| now.saturating_duration_since(last));
+        let counted = round.filter(|round| has_majority && *round <= MAX_ROUND).unwrap_or_default();
+        state.silences.retain(|id, _| silent.contains(id));
+        for id in silent {
+            state.silences.entry(*id).and_modify(|silence| *silence += counted).or_default();
+        }
+    }
+
+    pub(crate) fn silence_of(&self, id: NodeId) -> Duration {
+        self.lock().silences.get(&id).copied().unwrap_or_default()
+    }
+
+    /// Records an act, unless it is another attempt at the last one.
+    pub(crate) async fn record(&self, act: HealingAct) {
+        let last = self.lock().last_act.replace(act.clone());
+        if let Some(options) = self.options.get()
+            && last.as_ref() != Some(&act)
+        {
+            // The task goes on after the timeout, and reports its own failure.
+            let _ = timeout(RECORD_TIMEOUT, tokio::spawn((options.record)(act))).await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_counts_only_while_this_node_runs_and_reaches_a_majority() {
+        let (healer, start, member) = (Healer::default(), Instant::now(), NodeId(1));
+        let silence_at = |second, silent: &[NodeId], has_majority| {
+            healer.note_round(silent, has_majority, start + Duration::from_secs(second));
+            healer.silence_of(member).as_secs()
+        };
+        assert_eq!(silence_at(0, &[member], true), 0);
+        assert_eq!(silence_at(2, &[member], true), 2);
+        assert_eq!(silence_at(4, &[member], false), 2);
+        assert_eq!(silence_at(1000, &[member], true), 2);
+        assert_eq!(silence_at(1001, &[member], true), 3);
+        assert_eq!(silence_at(1002, &[], true), 0);
+        assert_eq!(silence_at(1003, &[member], true), 0);
+    }
+}

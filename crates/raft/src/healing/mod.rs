@@ -1,0 +1,44 @@
+//! Members heal where an operator would have nothing to decide. ADR 19 has the reasons.
+
+mod damaged_member;
+mod hung_disk;
+mod succession;
+
+use keystead_types::NodeId;
+
+use crate::healer::HealingOptions;
+use crate::node::Node;
+use crate::node_core::Core;
+
+pub use damaged_member::NotConfirmed;
+pub use hung_disk::HUNG_DISK_AFTER;
+
+/// From this cluster version on, every member answers the calls on which healing relies.
+const FIRST_CLUSTER_VERSION: u32 = 13;
+
+impl Node {
+    /// Turns healing on. Call this before other members can reach the node. Only the first call counts.
+    pub fn enable_healing(&self, options: HealingOptions) {
+        self.core.healer.options.get_or_init(|| options);
+    }
+
+    pub fn is_healing_enabled(&self) -> bool {
+        self.core.healer.options.get().is_some()
+    }
+}
+
+impl Core {
+    fn may_heal(&self) -> bool {
+        let view = self.view_publisher.view();
+        self.healer.options.get().is_some()
+            && self.out_of_service().is_none()
+            && view.cluster_version() >= FIRST_CLUSTER_VERSION
+            && !view.lineage().is_drill()
+    }
+
+    fn id_and_name(&self, id: NodeId) -> (NodeId, String) {
+        let membership = self.membership();
+        let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
+        (id, name.unwrap_or_default())
+    }
+}
