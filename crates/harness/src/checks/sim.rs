@@ -75,6 +75,18 @@ const REQUIRED_OF_ARCHIVE: [&str; 9] = [
     "uses of earlier material",
 ];
 
+/// The events that must occur with `--healing`.
+const REQUIRED_OF_HEALING: [&str; 8] = [
+    "damaged majorities refused",
+    "damaged members healed",
+    "dead voters returned",
+    "hung leaders handed over",
+    "pairs of damaged members healed",
+    "successions disturbed",
+    "voters back in time",
+    "votes passed",
+];
+
 /// Runs with fewer seeds than this are not checked for `REQUIRED_EVENTS`.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
@@ -87,7 +99,7 @@ pub struct Options {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of faults per seed; default: 30, or 6 with --disasters or --archive.
+    /// Number of faults per seed; default: 30, 6 with --disasters or --archive, and 4 with --healing.
     #[arg(long)]
     steps: Option<usize>,
     /// Roll back, lose and copy any set of disks, let any clocks go wrong, and follow `keystead recover`.
@@ -96,6 +108,9 @@ pub struct Options {
     /// Write an archive to a store with outages, and restore it again and again.
     #[arg(long, conflicts_with = "disasters")]
     archive: bool,
+    /// Kill voters, damage databases and let disks hang, and wait until the members have healed.
+    #[arg(long, conflicts_with_all = ["disasters", "archive"])]
+    healing: bool,
     /// Print every event of the simulation.
     #[arg(long)]
     trace: bool,
@@ -103,7 +118,13 @@ pub struct Options {
 
 impl Options {
     fn steps(&self) -> usize {
-        self.steps.unwrap_or(if self.disasters || self.archive { 6 } else { 30 })
+        self.steps.unwrap_or(if self.disasters || self.archive {
+            6
+        } else if self.healing {
+            4
+        } else {
+            30
+        })
     }
 
     fn kind(&self) -> Kind {
@@ -111,6 +132,8 @@ impl Options {
             Kind { flag: " --disasters", run: sim::disaster::run, required: &REQUIRED_DISASTERS }
         } else if self.archive {
             Kind { flag: " --archive", run: sim::archive::run, required: &REQUIRED_OF_ARCHIVE }
+        } else if self.healing {
+            Kind { flag: " --healing", run: sim::healing::run, required: &REQUIRED_OF_HEALING }
         } else {
             Kind { flag: "", run: sim::run, required: &REQUIRED_EVENTS }
         }

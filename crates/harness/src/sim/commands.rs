@@ -1,12 +1,12 @@
 //! The settings, keys and commands of the simulated Region. Each test command creates an account,
 //! so the state shows whether the command was applied, and at which log index.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Result;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
-use keystead_raft::Timings;
+use keystead_raft::{HealingOptions, Timings};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, SealedRootRecord};
 use keystead_state::{Command, View};
@@ -30,6 +30,8 @@ pub(super) struct SimulatedRegion {
     pub(super) cluster_id: ClusterId,
     pub(super) region: Region,
     pub(super) keyring: Arc<Keyring>,
+    /// Unset unless the nodes heal.
+    pub(super) healing: OnceLock<HealingOptions>,
     wrapped_domain_key: Vec<u8>,
 }
 
@@ -39,7 +41,13 @@ impl SimulatedRegion {
         let wrapped_domain_key = keyring.wrap_domain_key(&DomainKey::generate(1)?)?;
         let region = "eu-central-1".parse()?;
         let keyring = Arc::new(keyring);
-        Ok(Self { cluster_id: ClusterId::new([7; 16]), region, keyring, wrapped_domain_key })
+        Ok(Self {
+            cluster_id: ClusterId::new([7; 16]),
+            region,
+            keyring,
+            healing: OnceLock::new(),
+            wrapped_domain_key,
+        })
     }
 
     /// Returns the Region's first command.

@@ -20,7 +20,6 @@ pub(super) struct Disk {
     store: Arc<SimStore>,
     sync_waiters: mpsc::UnboundedSender<SyncCallback>,
     /// The milliseconds that each sync takes besides its random delay.
-    #[cfg(test)]
     extra_sync_ms: Arc<AtomicU64>,
 }
 
@@ -30,15 +29,9 @@ impl Disk {
         let (sync_waiters, arrivals) = mpsc::unbounded_channel();
         let extra_sync_ms = Arc::default();
         tokio::spawn(serve_syncs(Arc::clone(&store), arrivals, Arc::clone(&extra_sync_ms), rng));
-        Self {
-            store,
-            sync_waiters,
-            #[cfg(test)]
-            extra_sync_ms,
-        }
+        Self { store, sync_waiters, extra_sync_ms }
     }
 
-    #[cfg(test)]
     pub(super) fn set_extra_sync_ms(&self, milliseconds: u64) {
         self.extra_sync_ms.store(milliseconds, Ordering::Relaxed);
     }

@@ -117,9 +117,12 @@ impl Host {
     }
 
     /// Slows each sync down, until the next crash.
-    #[cfg(test)]
     pub(super) fn set_extra_sync_ms(&self, milliseconds: u64) {
         self.lock().disk.set_extra_sync_ms(milliseconds);
+    }
+
+    pub(super) fn disk(&self) -> Arc<Disk> {
+        Arc::clone(&self.lock().disk)
     }
 
     pub(super) fn running_node(&self) -> Option<RunningNode> {
@@ -146,6 +149,9 @@ impl Host {
         state.starting = false;
         let node = Arc::new(started?);
         state.disk_damaged = false;
+        if let Some(options) = self.cluster.healing.get() {
+            node.enable_healing(options.clone());
+        }
         self.network.listen(self.id, node.peer_request_handler());
         let (end, crashed) = oneshot::channel();
         let running = RunningNode { node, boot_id, crashed: crashed.shared() };

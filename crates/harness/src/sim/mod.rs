@@ -20,6 +20,7 @@ pub mod disaster;
 mod disk;
 mod fault_schedule;
 mod faults;
+pub mod healing;
 mod host;
 mod image;
 mod key_commands;

@@ -68,7 +68,7 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
 }
 
 /// Waits for the first violation. The run ends there, because later violations add little.
-async fn wait_for_violation(world: &World) {
+pub(super) async fn wait_for_violation(world: &World) {
     while world.ledger().violations().is_empty() {
         sleep(POLL_INTERVAL).await;
     }
@@ -98,7 +98,7 @@ async fn run_phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()
     check_convergence(world).await;
 }
 
-async fn wait_for_tasks(tasks: Vec<JoinHandle<()>>) {
+pub(super) async fn wait_for_tasks(tasks: Vec<JoinHandle<()>>) {
     for task in tasks {
         // A panic has already been printed, and later checks notice the unfinished work.
         let _ = task.await;
@@ -106,7 +106,7 @@ async fn wait_for_tasks(tasks: Vec<JoinHandle<()>>) {
 }
 
 /// Checks that there is a leader, and that every member accepts a command and answers a read.
-async fn check_liveness(world: &World, round: u64) {
+pub(super) async fn check_liveness(world: &World, round: u64) {
     let began = Instant::now();
     while members_if_all_follow_leader(world).is_none() {
         if began.elapsed() > RECOVERY_TIMEOUT {
@@ -155,7 +155,7 @@ fn members_if_all_follow_leader(world: &World) -> Option<Vec<(HostId, RunningNod
 
 /// Describes each host's status. Shows the members that the leader knows or, if there is no leader,
 /// those that each host knows.
-fn describe_hosts(world: &World) -> String {
+pub(super) fn describe_hosts(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {
         let Some(running) = host.running_node() else { return format!("host {} is down", host.id) };
@@ -190,7 +190,7 @@ async fn skew_clocks(world: &World) {
 }
 
 /// Checks that all members reach the same state, and that it includes the acknowledged commands.
-async fn check_convergence(world: &World) {
+pub(super) async fn check_convergence(world: &World) {
     let began = Instant::now();
     let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied_index;
     loop {

@@ -75,3 +75,13 @@ fn the_archive_restores_what_has_served() {
         simulate(&["--archive"], seed);
     }
 }
+
+#[test]
+fn three_members_heal() {
+    simulate(&["--healing"], 1);
+}
+
+#[test]
+fn five_members_heal() {
+    simulate(&["--healing"], 2);
+}
