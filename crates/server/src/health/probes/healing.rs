@@ -44,7 +44,8 @@ pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {
     let has_healed = facts.served.enrolment.has_intended_role(server)
         && !server.node().lacks_quorum()
         && !server.node().is_out_of_service();
-    let folders = damaged_data(data_dir).unwrap_or_default();
+    let folders =
+        std::path::absolute(data_dir).and_then(|it| damaged_data(&it)).unwrap_or_default();
     folders.iter().map(|folder| set_aside(&folder.to_string_lossy(), has_healed)).collect()
 }
 
