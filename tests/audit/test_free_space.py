@@ -102,7 +102,8 @@ def test_delivered_records_make_room_and_are_still_found(tmp_path, disk):
     credentials = {"AWS_ACCESS_KEY_ID": "writer", "AWS_SECRET_ACCESS_KEY": "secret"}
     with bucket(tmp_path / "bucket") as store:
         place = {"deliver_to": f"s3://{NAME}/trail", "s3_endpoint": store.endpoint}
-        with serving(tmp_path, on_disk(disk, deliver_every="1s", **place), credentials) as server:
+        settings = on_disk(disk, drop_for_space=True, deliver_every="1s", **place)
+        with serving(tmp_path, settings, credentials) as server:
             _, first = write_records(server, disk)
 
             def has_delivered_segments():
@@ -112,7 +113,8 @@ def test_delivered_records_make_room_and_are_still_found(tmp_path, disk):
             eventually(has_delivered_segments, 60, server.output)
             eventually((disk / "trail/dropped").exists, 30, server.output)
             occupy(disk)
-            eventually(lambda: drop_reasons(server) == {"delivered"}, 30, server.output)
+            eventually(lambda: free_bytes(disk) >= FLOOR_BYTES, 60, server.output)
+            eventually(lambda: "delivered" in drop_reasons(server), 30, server.output)
             eventually(lambda: server.is_ready, 30, server.output)
             found = exported(server, "--operation", "Encrypt", "--since", "1h")
             assert request_ids(found) == [first]

@@ -59,7 +59,7 @@ pub use retention::{DropReason, Dropped, Retention};
 pub use runs::{DISORDER_SECONDS, Run, Runs};
 pub use search::{Redaction, Search};
 pub use store::{
-    Anchor, ChangeLines, ClusterStage, DeliveredRecords, Expendable, Incident, Round, Store,
+    Anchor, ChangeLines, ClusterStage, DeliveredRecords, Deliveries, Incident, Round, Store,
     TrailFile,
 };
 pub use tally::{Caller, Count, DAY_SECONDS, Tally, used_keys};

@@ -34,8 +34,8 @@ pub struct SpaceSettings {
     pub data_dir: PathBuf,
     /// The setting `storage.min_free`.
     pub min_free_bytes: Option<u64>,
-    /// Whether records of requests may be dropped although S3 lacks them.
-    pub drops_undelivered: bool,
+    /// Whether records of requests may be dropped when the disk is nearly full.
+    pub drops_for_space: bool,
 }
 
 pub struct TrailOptions {

@@ -161,7 +161,7 @@ conditions! {
     /// Within two months, the trail reaches the size limit at which the node stops.
     AuditLimitNears: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out",
         "KeysteadAuditNearLimit";
-    /// The node may not drop undelivered audit records when its disk is full.
+    /// The node may not drop audit records when its disk is full.
     DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
 
     // Clients and gateways.

@@ -41,7 +41,7 @@ pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
         space: Some(SpaceSettings {
             data_dir: config.data_dir.clone(),
             min_free_bytes: config.min_free_bytes,
-            drops_undelivered: audit.drops_for_space && audit.drops_at_limit,
+            drops_for_space: audit.drops_for_space && audit.drops_at_limit,
         }),
         node: Some(config.name.as_str().into()),
         plain_file: audit.plain_file.clone(),

@@ -27,13 +27,8 @@ pub struct DeliveredRecords {
     pub skipped: Span,
 }
 
-/// The records of requests that may be dropped for space.
-#[derive(Debug, Clone, Default)]
-pub struct Expendable {
-    /// By origin.
-    pub delivered: BTreeMap<String, DeliveredRecords>,
-    pub includes_undelivered: bool,
-}
+/// What S3 has of each tree, by origin.
+pub type Deliveries = BTreeMap<String, DeliveredRecords>;
 
 impl Store {
     /// Drops segments of about `bytes` in all: first the delivered ones, and among equals the oldest.
@@ -41,7 +36,7 @@ impl Store {
     pub fn drop_for_space(
         &self,
         mut bytes: u64,
-        expendable: &Expendable,
+        deliveries: &Deliveries,
         now: u64,
     ) -> io::Result<()> {
         let _alone = lock(&self.maintenance);
@@ -53,14 +48,11 @@ impl Store {
         while bytes > 0 && Instant::now() < deadline {
             let candidates = stores.iter().enumerate().filter_map(|(at, store)| {
                 let (latest, segment) = store.oldest(LogName::Requests)?;
-                Some((!store.is_delivered(&segment, expendable), latest, at, segment))
+                Some((!store.is_delivered(&segment, deliveries), latest, at, segment))
             });
             let next =
                 candidates.min_by_key(|(is_undelivered, latest, ..)| (*is_undelivered, *latest));
             let Some((is_undelivered, _, at, segment)) = next else { break };
-            if is_undelivered && !expendable.includes_undelivered {
-                break;
-            }
             let reason = if is_undelivered { DropReason::Space } else { DropReason::Delivered };
             let size = segment.contents().bytes_on_disk;
             let store = stores[at];
@@ -95,11 +87,11 @@ impl Store {
     }
 
     /// Returns how much the store can free without dropping an undelivered record.
-    pub fn delivered_bytes(&self, expendable: &Expendable) -> u64 {
+    pub fn delivered_bytes(&self, deliveries: &Deliveries) -> u64 {
         let segments = self.log(LogName::Requests).own_segments();
-        let delivered = segments.iter().take_while(|one| self.is_delivered(one, expendable));
+        let delivered = segments.iter().take_while(|one| self.is_delivered(one, deliveries));
         let own: u64 = delivered.map(|one| one.contents().bytes_on_disk).sum();
-        own + self.inherited().values().map(|store| store.delivered_bytes(expendable)).sum::<u64>()
+        own + self.inherited().values().map(|store| store.delivered_bytes(deliveries)).sum::<u64>()
     }
 
     /// Returns the size at which requests expire as fast as they arrive, at the load of the last week.
@@ -123,9 +115,9 @@ impl Store {
         plain_bytes.saturating_add((recent_bytes as f64 * periods) as u64)
     }
 
-    fn is_delivered(&self, segment: &Segment, expendable: &Expendable) -> bool {
+    fn is_delivered(&self, segment: &Segment, deliveries: &Deliveries) -> bool {
         let run = segment.run();
-        let Some(delivered) = expendable.delivered.get(&segment.origin) else {
+        let Some(delivered) = deliveries.get(&segment.origin) else {
             return run.numbers.is_empty();
         };
         // Delivery goes on from a place in its last segment, and reports a loss if that one is gone.

@@ -29,7 +29,7 @@ use crate::retention::{Dropped, Retention};
 use crate::segment::Segment;
 
 pub use changes::ChangeLines;
-pub use floor::{DeliveredRecords, Expendable};
+pub use floor::{DeliveredRecords, Deliveries};
 pub use inheritance::TrailFile;
 pub use maintenance::{ClusterStage, Round};
 pub use signing::Anchor;

@@ -9,7 +9,7 @@ pub(super) struct Floor {
     pub disk_bytes: u64,
     /// `storage.min_free` if the data directory is on the same file system, and otherwise 0.
     pub for_database: u64,
-    pub drops_undelivered: bool,
+    pub drops_for_space: bool,
 }
 
 impl Floor {
@@ -17,11 +17,9 @@ impl Floor {
         self.for_database.saturating_add(self.margin())
     }
 
-    /// Returns the room for what is written between two drops. Without `audit.drop_for_space`, a node
-    /// keeps even delivered records until it is about to fail.
+    /// Returns the room for what is written between two drops.
     pub fn margin(self) -> u64 {
-        let margin = MAX_MARGIN.min(self.disk_bytes / 20);
-        if self.drops_undelivered { margin } else { margin / 8 }
+        MAX_MARGIN.min(self.disk_bytes / 20)
     }
 
     /// Packing writes a second copy of a segment, which must fit into the margin.
@@ -29,10 +27,10 @@ impl Floor {
         MIN_OPEN_SEGMENT.max(self.margin() / 4)
     }
 
-    /// If the database would lack space even without the expendable records, they are not given up
+    /// If the database would lack space even without the records of requests, they are not given up
     /// for it. The trail then keeps only its own margin, so that the node still decrypts.
-    pub fn bytes_to_drop(self, free_bytes: u64, expendable_bytes: u64) -> u64 {
-        let helps_database = free_bytes.saturating_add(expendable_bytes) > self.for_database;
+    pub fn bytes_to_drop(self, free_bytes: u64, request_bytes: u64) -> u64 {
+        let helps_database = free_bytes.saturating_add(request_bytes) > self.for_database;
         let wanted = if helps_database { self.bytes() } else { self.margin() };
         wanted.saturating_sub(free_bytes)
     }

@@ -101,7 +101,7 @@ impl Usage {
         let room_without = |dropped: u64| {
             self.disk.free_bytes.saturating_add(dropped).saturating_sub(self.floor.bytes())
         };
-        if !self.floor.drops_undelivered {
+        if !self.floor.drops_for_space {
             return trend.uses_up(room_without(self.delivered_bytes), ShortageKind::TrailDisk);
         }
         // Each drop lifts the free space a little above the floor. That must not end the warning.

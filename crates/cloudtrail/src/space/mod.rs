@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use keystead_audit::SpaceSettings;
-use keystead_audit_store::{DeliveredRecords, Expendable, Round, Span, Store};
+use keystead_audit_store::{DeliveredRecords, Deliveries, Round, Span, Store};
 use keystead_raft::{DiskSpace, MinFreeSpace};
 use keystead_types::UnixMillis;
 
@@ -25,13 +25,9 @@ pub use forecast::{Shortage, ShortageKind};
 impl CloudTrail {
     /// Drops records of requests if the disk has less free space than the floor.
     pub(crate) async fn keep_floor(&self, round: Round) -> io::Result<()> {
-        let Some(settings) = self.trail.space_settings().cloned() else { return Ok(()) };
-        let expendable = self.expendable(self.store()?, &settings);
-        // S3 does not bring back the usage counts of records that were dropped uncounted.
-        let has_delivered = !expendable.delivered.is_empty() && !round.is_counting;
-        if !has_delivered && !expendable.includes_undelivered {
-            return Ok(());
-        }
+        let settings = self.trail.space_settings().filter(|settings| settings.drops_for_space);
+        let Some(settings) = settings.cloned() else { return Ok(()) };
+        let deliveries = self.deliveries();
         self.with_store(move |store| {
             let prepared = store.prepare_for_full_disk();
             let disk = DiskSpace::of_dir(store.dir())?;
@@ -40,13 +36,8 @@ impl CloudTrail {
                 return prepared;
             }
             store.close_requests_above(floor.max_open_segment());
-            let expendable_bytes = if expendable.includes_undelivered {
-                store.request_bytes()
-            } else {
-                store.delivered_bytes(&expendable)
-            };
-            let bytes = floor.bytes_to_drop(disk.free_bytes, expendable_bytes);
-            store.drop_for_space(bytes, &expendable, round.now)
+            let bytes = floor.bytes_to_drop(disk.free_bytes, store.request_bytes());
+            store.drop_for_space(bytes, &deliveries, round.now)
         })
         .await
     }
@@ -56,7 +47,9 @@ impl CloudTrail {
     pub fn foresee_shortages(&self, now: UnixMillis) -> io::Result<Vec<Shortage>> {
         let Some(settings) = self.trail.space_settings() else { return Ok(Vec::new()) };
         let store = self.store()?;
-        let expendable = self.expendable(store, settings);
+        // Without the setting even delivered records stay, because the bucket may have lost them.
+        let delivered_bytes =
+            if settings.drops_for_space { store.delivered_bytes(&self.deliveries()) } else { 0 };
         let disk = DiskSpace::of_dir(store.dir())?;
         let mut data_disk = None;
         if !is_same_disk(store.dir(), &settings.data_dir)? {
@@ -69,7 +62,7 @@ impl CloudTrail {
             data_disk,
             trail_bytes: store.bytes_on_disk(),
             request_bytes: store.request_bytes(),
-            delivered_bytes: store.delivered_bytes(&expendable),
+            delivered_bytes,
             steady_request_bytes: store.steady_request_bytes(now.seconds()),
             max_bytes: store.retention().max_bytes,
             segment_bytes: Store::segment_bytes(store.retention()),
@@ -83,14 +76,11 @@ impl CloudTrail {
         Ok(usage.shortages(&growth))
     }
 
-    fn expendable(&self, store: &Store, settings: &SpaceSettings) -> Expendable {
-        let mut expendable = Expendable {
-            includes_undelivered: settings.drops_undelivered,
-            ..Expendable::default()
-        };
+    fn deliveries(&self) -> Deliveries {
+        let mut deliveries = Deliveries::new();
         // Only a node that knows the bucket can read the records back.
-        if !self.delivers() || !store.retention().drops_at_limit {
-            return expendable;
+        if !self.delivers() {
+            return deliveries;
         }
         let view = self.region.view();
         let audit = view.audit();
@@ -99,9 +89,9 @@ impl CloudTrail {
                 numbers: delivery.first..delivery.end,
                 skipped: Span { earliest: delivery.skipped_since, latest: delivery.skipped_until },
             };
-            expendable.delivered.insert(delivery.origin.clone(), records);
+            deliveries.insert(delivery.origin.clone(), records);
         }
-        expendable
+        deliveries
     }
 }
 
@@ -111,7 +101,7 @@ fn floor_of(store: &Store, disk: DiskSpace, settings: &SpaceSettings) -> io::Res
     Ok(Floor {
         disk_bytes: disk.total_bytes,
         for_database: if has_database { min_free(disk, settings) } else { 0 },
-        drops_undelivered: settings.drops_undelivered,
+        drops_for_space: settings.drops_for_space,
     })
 }
 

@@ -8,8 +8,8 @@ use super::forecast::{ShortageKind, Usage};
 use super::growth::Growth;
 
 const GIB: u64 = 1 << 30;
-const FLOOR: Floor = Floor { disk_bytes: 200 * GIB, for_database: GIB, drops_undelivered: false };
-const DROPPING: Floor = Floor { drops_undelivered: true, ..FLOOR };
+const FLOOR: Floor = Floor { disk_bytes: 200 * GIB, for_database: GIB, drops_for_space: false };
+const DROPPING: Floor = Floor { drops_for_space: true, ..FLOOR };
 
 /// Returns a disk of 200 GiB with so many GiB of other files and of requests.
 fn disk(other_files: u64, requests: u64) -> Usage {
@@ -103,5 +103,4 @@ fn records_are_dropped_for_the_database_only_if_that_helps() {
     assert_eq!(DROPPING.bytes_to_drop(GIB / 2, GIB), GIB);
     assert_eq!(DROPPING.bytes_to_drop(GIB / 2, GIB / 4), 0);
     assert_eq!(DROPPING.bytes_to_drop(GIB / 4, GIB / 2), GIB / 4);
-    assert_eq!(FLOOR.bytes_to_drop(GIB, GIB), 64 << 20);
 }

@@ -23,10 +23,10 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
         found.push(describe(shortage, dir, facts.now));
     }
     // With `audit.when_full = "stop"`, the operator has decided that records matter more than service.
-    if !settings.drops_undelivered && store.retention().drops_at_limit {
+    if !settings.drops_for_space && store.retention().drops_at_limit {
         found.push(Finding::new(
             Condition::DropForSpaceOff,
-            "If the disk of the audit trail fills up with undelivered records, the node stops serving.",
+            "If the disk of the audit trail fills up, the node stops serving.",
             "Set audit.drop_for_space = true (with Helm, audit.dropForSpace), and restart the node.",
         ));
     }
