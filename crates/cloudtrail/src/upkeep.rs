@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use crate::anchoring::BARRIER_TIMEOUT;
 use crate::keys::text;
 use crate::service::{CloudTrail, Stage};
+use crate::space::Brake;
 
 /// Requests wait for the first report of a node, so it follows the leader's arrival closely.
 const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
@@ -133,6 +134,7 @@ impl CloudTrail {
         let Some(store) = self.trail.store() else { return };
         let (mut counting, mut failures) = (Failures::default(), Failures::default());
         let mut freeing = Failures::default();
+        let mut brake = Brake::default();
         loop {
             // Counting comes first: what retention drops uncounted is a gap.
             let (counted, view) = (self.count().await, self.region.view());
@@ -151,7 +153,7 @@ impl CloudTrail {
                 self.with_store(move |store| Ok((store.maintain(round), store.has_damage())));
             let (result, has_damage) =
                 maintaining.await.unwrap_or_else(|error| (Err(error), false));
-            freeing.note("free space", self.keep_floor(round).await);
+            freeing.note("free space", self.keep_floor(&mut brake, now).await);
             self.record_incidents().await;
             gauge!("keystead_audit_damaged")
                 .set(u8::from(has_damage || self.has_seen_damage.load(Ordering::Relaxed)));

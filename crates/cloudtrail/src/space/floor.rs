@@ -22,6 +22,11 @@ impl Floor {
         MAX_MARGIN.min(self.disk_bytes / 20)
     }
 
+    /// Returns how much the node drops before it checks that this frees space.
+    pub fn max_drop(self) -> u64 {
+        self.margin() / 16
+    }
+
     /// Packing writes a second copy of a segment, which must fit into the margin.
     pub fn max_open_segment(self) -> u64 {
         MIN_OPEN_SEGMENT.max(self.margin() / 4)

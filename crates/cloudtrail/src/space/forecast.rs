@@ -10,7 +10,7 @@ const HORIZON_DAYS: u64 = 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShortageKind {
-    /// The trail's disk falls below its floor, and the node may drop nothing more.
+    /// The trail's disk falls below its floor, and drops do not prevent it.
     TrailDisk,
     /// The data directory has its own disk, which falls below `storage.min_free`.
     DataDisk,
@@ -101,8 +101,10 @@ impl Usage {
         let room_without = |dropped: u64| {
             self.disk.free_bytes.saturating_add(dropped).saturating_sub(self.floor.bytes())
         };
-        if !self.floor.drops_for_space {
-            return trend.uses_up(room_without(self.delivered_bytes), ShortageKind::TrailDisk);
+        // So far below the floor, drops evidently make no room.
+        let is_far_below = self.disk.free_bytes < self.floor.bytes() - self.floor.margin() / 2;
+        if is_far_below || !self.floor.drops_for_space {
+            return trend.uses_up(room_without(0), ShortageKind::TrailDisk);
         }
         // Each drop lifts the free space a little above the floor. That must not end the warning.
         let room = room_without(self.delivered_bytes).saturating_sub(self.floor.margin());

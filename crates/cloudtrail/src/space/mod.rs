@@ -1,5 +1,6 @@
 //! Keeps a floor of free space on the disk of the trail, and foresees when space runs out.
 
+mod brake;
 mod floor;
 mod forecast;
 mod growth;
@@ -9,9 +10,10 @@ mod tests;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::Instant;
 
 use keystead_audit::SpaceSettings;
-use keystead_audit_store::{DeliveredRecords, Deliveries, Round, Span, Store};
+use keystead_audit_store::{DeliveredRecords, Deliveries, Span, Store};
 use keystead_raft::{DiskSpace, MinFreeSpace};
 use keystead_types::UnixMillis;
 
@@ -20,26 +22,23 @@ use floor::Floor;
 use forecast::Usage;
 use growth::Growth;
 
+pub(crate) use brake::Brake;
 pub use forecast::{Shortage, ShortageKind};
 
 impl CloudTrail {
-    /// Drops records of requests if the disk has less free space than the floor.
-    pub(crate) async fn keep_floor(&self, round: Round) -> io::Result<()> {
+    /// Drops records of requests if the disk has less free space than the floor. `now` is in seconds.
+    pub(crate) async fn keep_floor(&self, brake: &mut Brake, now: u64) -> io::Result<()> {
         let settings = self.trail.space_settings().filter(|settings| settings.drops_for_space);
         let Some(settings) = settings.cloned() else { return Ok(()) };
         let deliveries = self.deliveries();
-        self.with_store(move |store| {
-            let prepared = store.prepare_for_full_disk();
-            let disk = DiskSpace::of_dir(store.dir())?;
-            let floor = floor_of(store, disk, &settings)?;
-            if disk.free_bytes >= floor.bytes() {
-                return prepared;
-            }
-            store.close_requests_above(floor.max_open_segment());
-            let bytes = floor.bytes_to_drop(disk.free_bytes, store.request_bytes());
-            store.drop_for_space(bytes, &deliveries, round.now)
-        })
-        .await
+        let mut updated = *brake;
+        let dropping = self.with_store(move |store| {
+            let result = drop_below_floor(store, &settings, &deliveries, &mut updated, now);
+            Ok((updated, result))
+        });
+        let (updated, result) = dropping.await?;
+        *brake = updated;
+        result
     }
 
     /// Returns what runs out of space within two months. It reads the disk, and once a day it adds
@@ -93,6 +92,32 @@ impl CloudTrail {
         }
         deliveries
     }
+}
+
+fn drop_below_floor(
+    store: &Store,
+    settings: &SpaceSettings,
+    deliveries: &Deliveries,
+    brake: &mut Brake,
+    now: u64,
+) -> io::Result<()> {
+    let prepared = store.prepare_for_full_disk();
+    let disk = DiskSpace::of_dir(store.dir())?;
+    let floor = floor_of(store, disk, settings)?;
+    brake.note_free_space(disk.free_bytes);
+    if disk.free_bytes >= floor.bytes() {
+        return prepared;
+    }
+    store.close_requests_above(floor.max_open_segment());
+    if !brake.allows_drop(Instant::now()) {
+        return prepared;
+    }
+    let before = store.request_bytes();
+    let bytes = floor.bytes_to_drop(disk.free_bytes, before).min(floor.max_drop());
+    let result = store.drop_for_space(bytes, deliveries, now);
+    brake.note_drop(before.saturating_sub(store.request_bytes()), disk.free_bytes, Instant::now());
+    brake.note_free_space(DiskSpace::of_dir(store.dir())?.free_bytes);
+    result
 }
 
 fn floor_of(store: &Store, disk: DiskSpace, settings: &SpaceSettings) -> io::Result<Floor> {

@@ -1,8 +1,11 @@
 //! The floor and the forecast, on an invented disk.
 
+use std::time::{Duration, Instant};
+
 use keystead_audit_store::DAY_SECONDS;
 use keystead_raft::DiskSpace;
 
+use super::brake::Brake;
 use super::floor::Floor;
 use super::forecast::{ShortageKind, Usage};
 use super::growth::Growth;
@@ -80,7 +83,11 @@ fn growth_that_ends_by_itself_is_not_announced() {
     assert_eq!(first_warning(|day| Usage { max_bytes: 90 * GIB, ..growing(day) }), None);
     assert_eq!(first_warning(|day| Usage { steady_request_bytes: 90 * GIB, ..growing(day) }), None);
     assert_eq!(
-        first_warning(|day| Usage { delivered_bytes: day.min(90) * GIB, ..growing(day) }),
+        first_warning(|day| Usage {
+            floor: DROPPING,
+            delivered_bytes: day.min(90) * GIB,
+            ..growing(day)
+        }),
         None
     );
 }
@@ -95,6 +102,34 @@ fn the_rate_survives_restarts_and_a_clock_that_was_ahead() {
         growth.save(dir.path()).unwrap();
     }
     assert_eq!(Growth::read(dir.path()).bytes_per_day(|sample| sample.other_files), GIB);
+}
+
+#[test]
+fn drops_that_free_nothing_become_rare_until_space_returns() {
+    let start = Instant::now();
+    let after = |seconds| start + Duration::from_secs(seconds);
+    let mut brake = Brake::default();
+    let mut drops = 0;
+    for now in (0..DAY_SECONDS).map(after) {
+        if brake.allows_drop(now) {
+            brake.note_drop(1000, 5000, now);
+            drops += 1;
+        }
+        brake.note_free_space(100);
+    }
+    assert_eq!(drops, 8);
+    assert!(!brake.allows_drop(after(DAY_SECONDS)));
+
+    brake.note_free_space(1000);
+    // A round that finds nothing to drop proves nothing.
+    brake.note_drop(0, 1000, after(DAY_SECONDS));
+    assert!(brake.allows_drop(after(DAY_SECONDS)));
+}
+
+#[test]
+fn a_disk_that_stays_full_is_announced_in_spite_of_delivered_records() {
+    let full = Usage { floor: DROPPING, delivered_bytes: 100 * GIB, ..disk(100, 100) };
+    assert_eq!(first_warning(|_| full), Some((0, ShortageKind::TrailDisk)));
 }
 
 #[test]
