@@ -139,3 +139,18 @@ def test_growth_is_announced_ahead_also_after_a_restart(tmp_path, disk):
         assert health.see(server, "DiskFillsUp")["Severity"] == "Warning"
         subprocess.run(["mount", "-o", f"remount,size={8 * DISK_BYTES}", disk], check=True)
         health.see_end(server, "DiskFillsUp")
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("section", "setting"), [("backup", "folder"), ("audit", "path")])
+def test_other_disks_are_watched_and_their_files_named(tmp_path, disk, section, setting):
+    path = str(disk / section)
+    settings = {"audit": {"directory": str(tmp_path / "trail")}}
+    settings.setdefault(section, {})[setting] = path
+    with serving(tmp_path, settings) as server:
+        occupy(disk, free_bytes(disk) - MIB // 2)
+        finding = health.see(server, "DiskFillsUp")
+        assert finding["Subject"] == path
+        assert f"{path} take" in finding["Cause"]
+        (disk / "other").unlink()
+        health.see_end(server, "DiskFillsUp")

@@ -32,6 +32,10 @@ const RESERVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct SpaceSettings {
     /// The database may share the disk.
     pub data_dir: PathBuf,
+    /// The setting `backup.folder`.
+    pub backup_dir: Option<PathBuf>,
+    /// The setting `audit.path`, unless that is a pipe or a device.
+    pub plain_file: Option<PathBuf>,
     /// The setting `storage.min_free`.
     pub min_free_bytes: Option<u64>,
     /// Whether records of requests may be dropped when the disk is nearly full.

@@ -47,7 +47,7 @@ impl AuditConfig {
     }
 
     /// Returns the plain file, unless it is a pipe or a device.
-    fn regular_file(&self) -> Option<&Path> {
+    pub fn regular_file(&self) -> Option<&Path> {
         self.plain_file.as_deref().filter(|path| {
             let is_device = path.starts_with("/dev") && !path.starts_with("/dev/shm");
             !is_device

@@ -154,7 +154,7 @@ conditions! {
 
     // The space of the audit trail.
 
-    /// At its rate of growth, the disk of the trail or of the data is full within two months.
+    /// At its rate of growth, a disk with audit records, data or backups is full within two months.
     DiskFillsUp: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";
     /// The node drops undelivered audit records for space, or will within two months.
     AuditRecordsAtRisk: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out";

@@ -40,6 +40,8 @@ pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
         store: Some((dir, retention)),
         space: Some(SpaceSettings {
             data_dir: config.data_dir.clone(),
+            backup_dir: config.backups.as_ref().map(|backups| backups.dir.clone()),
+            plain_file: audit.regular_file().map(Path::to_owned),
             min_free_bytes: config.min_free_bytes,
             drops_for_space: audit.drops_for_space && audit.drops_at_limit,
         }),

@@ -7,6 +7,8 @@ use super::growth::{Growth, Sample};
 
 /// This gives a month's notice even if the real growth is twice the measured one.
 const HORIZON_DAYS: u64 = 60;
+const OTHER_DISKS: [ShortageKind; 3] =
+    [ShortageKind::DataDisk, ShortageKind::PlainFileDisk, ShortageKind::BackupDisk];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShortageKind {
@@ -14,6 +16,10 @@ pub enum ShortageKind {
     TrailDisk,
     /// The data directory has its own disk, which falls below `storage.min_free`.
     DataDisk,
+    /// `audit.path` is on another disk, which fills up.
+    PlainFileDisk,
+    /// `backup.folder` is on another disk, which fills up.
+    BackupDisk,
     /// The node keeps the floor only by dropping records that S3 does not have.
     UndeliveredRecords,
     /// The trail reaches `audit.max_size`, at which this node stops.
@@ -34,8 +40,8 @@ pub struct Shortage {
 pub(super) struct Usage {
     pub disk: DiskSpace,
     pub floor: Floor,
-    /// The disk of the data directory with its `storage.min_free`, unless the trail is on it.
-    pub data_disk: Option<(DiskSpace, u64)>,
+    /// The disks of [`OTHER_DISKS`], each with the bytes that must stay free. No disk appears twice.
+    pub other_disks: [Option<(DiskSpace, u64)>; 3],
     pub trail_bytes: u64,
     /// A part of `trail_bytes`.
     pub request_bytes: u64,
@@ -64,7 +70,7 @@ impl Usage {
             other_files: used(self.disk).saturating_sub(self.request_bytes),
             undelivered_requests: self.undelivered_bytes(),
             changes: self.trail_bytes.saturating_sub(self.request_bytes),
-            data_disk: self.data_disk.map_or(0, |(disk, _)| used(disk)),
+            other_disks: self.other_disks.map(|other| other.map_or(0, |(disk, _)| used(disk))),
         }
     }
 
@@ -87,12 +93,11 @@ impl Usage {
             let room = below_limit.saturating_sub(self.segment_bytes);
             found.extend(of_trail.uses_up(room, ShortageKind::SizeLimit));
         }
-        if let Some((disk, min_free)) = self.data_disk.filter(|(disk, _)| disk.total_bytes > 0) {
-            let unbounded = growth.bytes_per_day(|sample| sample.data_disk);
-            let of_data = Trend { unbounded, ..Trend::default() };
-            found.extend(
-                of_data.uses_up(disk.free_bytes.saturating_sub(min_free), ShortageKind::DataDisk),
-            );
+        for (at, kind) in OTHER_DISKS.into_iter().enumerate() {
+            let Some((disk, min_free)) = self.other_disks[at] else { continue };
+            let unbounded = growth.bytes_per_day(|sample| sample.other_disks[at]);
+            let of_disk = Trend { unbounded, ..Trend::default() };
+            found.extend(of_disk.uses_up(disk.free_bytes.saturating_sub(min_free), kind));
         }
         found
     }

@@ -22,8 +22,8 @@ pub(super) struct Sample {
     pub other_files: u64,
     pub undelivered_requests: u64,
     pub changes: u64,
-    /// Everything on the disk of the data directory, if that is another one.
-    pub data_disk: u64,
+    /// Everything on the disks of the data, the plain file and the backups, if those are other ones.
+    pub other_disks: [u64; 3],
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -62,11 +62,11 @@ impl Growth {
     }
 
     /// Returns the lasting growth of one size. It is 0 for a size that shrinks.
-    pub fn bytes_per_day(&self, size: fn(&Sample) -> u64) -> u64 {
+    pub fn bytes_per_day(&self, size: impl Fn(&Sample) -> u64 + Copy) -> u64 {
         self.rate_over(SHORT_DAYS, size).max(self.rate_over(LONG_DAYS, size))
     }
 
-    fn rate_over(&self, days: usize, size: fn(&Sample) -> u64) -> u64 {
+    fn rate_over(&self, days: usize, size: impl Fn(&Sample) -> u64 + Copy) -> u64 {
         // Only whole weeks count, because load and the removal of files often follow the week.
         let days = days.min(self.samples.len().saturating_sub(1) / SHORT_DAYS * SHORT_DAYS);
         let mut steps = Vec::from_iter(self.samples.windows(2).rev().take(days).map(|pair| Step {

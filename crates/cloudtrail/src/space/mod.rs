@@ -7,6 +7,7 @@ mod growth;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -24,6 +25,9 @@ use growth::Growth;
 
 pub(crate) use brake::Brake;
 pub use forecast::{Shortage, ShortageKind};
+
+/// A disk with less free space than this counts as full.
+const MIN_FREE_BYTES: u64 = 1 << 20;
 
 impl CloudTrail {
     /// Drops records of requests if the disk has less free space than the floor. `now` is in seconds.
@@ -50,15 +54,10 @@ impl CloudTrail {
         let delivered_bytes =
             if settings.drops_for_space { store.delivered_bytes(&self.deliveries()) } else { 0 };
         let disk = DiskSpace::of_dir(store.dir())?;
-        let mut data_disk = None;
-        if !is_same_disk(store.dir(), &settings.data_dir)? {
-            let space = DiskSpace::of_dir(&settings.data_dir)?;
-            data_disk = Some((space, min_free(space, settings)));
-        }
         let usage = Usage {
             disk,
             floor: floor_of(store, disk, settings)?,
-            data_disk,
+            other_disks: other_disks(store, settings)?,
             trail_bytes: store.bytes_on_disk(),
             request_bytes: store.request_bytes(),
             delivered_bytes,
@@ -118,6 +117,27 @@ fn drop_below_floor(
     brake.note_drop(before.saturating_sub(store.request_bytes()), disk.free_bytes, Instant::now());
     brake.note_free_space(DiskSpace::of_dir(store.dir())?.free_bytes);
     result
+}
+
+/// Measures the disks of the data, the plain file and the backups. It leaves out a path that is
+/// missing, or that shares the disk of the trail or of an earlier path.
+fn other_disks(
+    store: &Store,
+    settings: &SpaceSettings,
+) -> io::Result<[Option<(DiskSpace, u64)>; 3]> {
+    let mut devices = BTreeSet::from([store.dir().metadata()?.dev()]);
+    let paths =
+        [Some(&settings.data_dir), settings.plain_file.as_ref(), settings.backup_dir.as_ref()];
+    let [data, plain_file, backups] = paths.map(|path| {
+        let path = path?;
+        let is_new = devices.insert(path.metadata().ok()?.dev());
+        DiskSpace::of_dir(path).ok().filter(|disk| is_new && disk.total_bytes > 0)
+    });
+    Ok([
+        data.map(|disk| (disk, min_free(disk, settings))),
+        plain_file.map(|disk| (disk, MIN_FREE_BYTES)),
+        backups.map(|disk| (disk, MIN_FREE_BYTES)),
+    ])
 }
 
 fn floor_of(store: &Store, disk: DiskSpace, settings: &SpaceSettings) -> io::Result<Floor> {

@@ -20,7 +20,7 @@ fn disk(other_files: u64, requests: u64) -> Usage {
     Usage {
         disk: DiskSpace { free_bytes, total_bytes: FLOOR.disk_bytes },
         floor: FLOOR,
-        data_disk: None,
+        other_disks: [None; 3],
         trail_bytes: requests * GIB,
         request_bytes: requests * GIB,
         delivered_bytes: 0,
@@ -54,9 +54,17 @@ fn steady_growth_is_announced_two_months_ahead() {
         first_warning(|day| Usage { max_bytes: 100 * GIB, stops_at_limit: true, ..disk(0, day) }),
         Some((40, ShortageKind::SizeLimit))
     );
+    let own_disk = |day| Some((disk(day, 0).disk, GIB));
     assert_eq!(
-        first_warning(|day| Usage { data_disk: Some((disk(day, 0).disk, GIB)), ..disk(0, 0) }),
+        first_warning(|day| Usage { other_disks: [own_disk(day), None, None], ..disk(0, 0) }),
         Some((139, ShortageKind::DataDisk))
+    );
+    assert_eq!(
+        first_warning(|day| Usage {
+            other_disks: [own_disk(0), None, own_disk(day)],
+            ..disk(0, 0)
+        }),
+        Some((139, ShortageKind::BackupDisk))
     );
 }
 

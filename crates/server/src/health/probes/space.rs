@@ -1,14 +1,17 @@
 //! Disks that fill up, and the floor of free space that the audit trail keeps.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use keystead_audit::SpaceSettings;
 use keystead_cloudtrail::{Shortage, ShortageKind};
 use keystead_health::{Condition, Finding};
 use keystead_types::UnixMillis;
 
 use crate::health::facts::Facts;
 
-const MAKE_ROOM: &str = "Enlarge the disk, or move other programs' files off it.";
+const MAKE_ROOM: &str =
+    "Enlarge the disk, or remove other programs' files and old snapshots from it.";
 
 pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let trail = &facts.served.audit;
@@ -18,9 +21,21 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     // A disk that cannot be measured cannot be written either, which other conditions report.
     for shortage in facts.served.cloudtrail.foresee_shortages(facts.now).unwrap_or_default() {
-        let is_of_data = shortage.kind == ShortageKind::DataDisk;
-        let dir = if is_of_data { settings.data_dir.as_path() } else { store.dir() };
-        found.push(describe(shortage, dir, facts.now));
+        let path = match shortage.kind {
+            ShortageKind::DataDisk => Some(settings.data_dir.as_path()),
+            ShortageKind::PlainFileDisk => settings.plain_file.as_deref(),
+            ShortageKind::BackupDisk => settings.backup_dir.as_deref(),
+            _ => None,
+        };
+        let path = path.unwrap_or(store.dir());
+        let mut finding = describe(shortage, path, facts.now);
+        if shortage.kind != ShortageKind::SizeLimit {
+            if is_same_disk(path, store.dir()) {
+                finding.cause += &format!(" The trail takes {}.", in_mib(store.bytes_on_disk()));
+            }
+            name_growing_files(&mut finding, path, settings, trail.has_unbounded_file());
+        }
+        found.push(finding);
     }
     // With `audit.when_full = "stop"`, the operator has decided that records matter more than service.
     if !settings.drops_for_space && store.retention().drops_at_limit {
@@ -33,12 +48,44 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     found
 }
 
+/// Names the node's own files that can grow without a limit, if they are on the disk of `path`.
+fn name_growing_files(
+    finding: &mut Finding,
+    path: &Path,
+    settings: &SpaceSettings,
+    lacks_rotation: bool,
+) {
+    if let Some(file) =
+        settings.plain_file.as_deref().filter(|file| lacks_rotation && is_same_disk(path, file))
+    {
+        let size = in_mib(file.metadata().map_or(0, |file| file.len()));
+        finding.cause +=
+            &format!(" {} takes {size}, and the node does not rotate it.", file.display());
+        finding.next += " Set audit.rotate_at, unless another program rotates audit.path.";
+    }
+    if let Some(dir) = settings.backup_dir.as_deref().filter(|dir| is_same_disk(path, dir)) {
+        let entries = dir.read_dir().into_iter().flatten().map_while(Result::ok);
+        let size = in_mib(entries.map(|entry| entry.metadata().map_or(0, |file| file.len())).sum());
+        finding.cause += &format!(" The backups in {} take {size}.", dir.display());
+        finding.next += " Move any backups from before a recovery elsewhere: the node keeps them.";
+    }
+}
+
+fn is_same_disk(one: &Path, other: &Path) -> bool {
+    matches!((one.metadata(), other.metadata()), (Ok(one), Ok(other)) if one.dev() == other.dev())
+}
+
+fn in_mib(bytes: u64) -> String {
+    format!("{:.1} MiB", bytes as f64 / 1_048_576.0)
+}
+
 fn describe(shortage: Shortage, dir: &Path, now: UnixMillis) -> Finding {
     let (condition, harm, next) = match shortage.kind {
-        ShortageKind::TrailDisk => {
+        ShortageKind::TrailDisk | ShortageKind::PlainFileDisk => {
             (Condition::DiskFillsUp, "the node is about to refuse requests", MAKE_ROOM)
         }
         ShortageKind::DataDisk => (Condition::DiskFillsUp, "the node refuses changes", MAKE_ROOM),
+        ShortageKind::BackupDisk => (Condition::DiskFillsUp, "scheduled backups fail", MAKE_ROOM),
         ShortageKind::UndeliveredRecords => (
             Condition::AuditRecordsAtRisk,
             "the node drops records of requests that have no copy in S3",
@@ -51,13 +98,10 @@ fn describe(shortage: Shortage, dir: &Path, now: UnixMillis) -> Finding {
         ),
     };
     let dir = dir.display().to_string();
-    let [room, rate] =
-        [shortage.room_bytes, shortage.bytes_per_day].map(|bytes| bytes as f64 / 1_048_576.0);
+    let [room, rate] = [shortage.room_bytes, shortage.bytes_per_day].map(in_mib);
     let cause = match shortage.room_bytes {
         0 => format!("The room for {dir} is used up, so {harm}."),
-        _ => format!(
-            "The room for {dir} is {room:.1} MiB, and shrinks by {rate:.1} MiB a day. Then {harm}."
-        ),
+        _ => format!("The room for {dir} is {room}, and shrinks by {rate} a day. Then {harm}."),
     };
     let deadline = now.plus(shortage.days * UnixMillis::DAY_MS);
     let finding =
