@@ -165,10 +165,12 @@ pub(super) fn remove_abandoned_drafts(dir: &Path, owner: &BackupOwner, newest: &
         let Some((stem, PARTIAL_EXTENSION)) = draft.rsplit_once('.') else { continue };
         let name = format!("{stem}.backup");
         let path = dir.join(&name);
-        // A backup without its samples would count as verified.
-        if owner.is_long_before(&name, newest) && matches!(path.try_exists(), Ok(false)) {
+        // The samples go last, because a backup without them would count as verified.
+        if owner.is_long_before(&name, newest)
+            && fs::remove_file(dir.join(&draft)).is_ok()
+            && matches!(path.try_exists(), Ok(false))
+        {
             drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
-            drop(fs::remove_file(dir.join(&draft)));
         }
     }
 }

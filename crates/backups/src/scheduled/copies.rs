@@ -63,8 +63,9 @@ impl Copies<'_> {
         let mut listing = CopyListing::default();
         let mut may_read = true;
         for name in self.storage.files("").await? {
-            // A directory names a partial copy `BACKUP.RANDOM.part`.
+            // A directory names a partial copy `BACKUP.HEX.part`. Other programs use similar names.
             let draft = name.strip_suffix(DRAFT_SUFFIX).and_then(|rest| rest.rsplit_once('.'));
+            let draft = draft.filter(|(_, random)| u64::from_str_radix(random, 16).is_ok());
             if draft.is_some_and(|(backup, _)| owner.is_long_before(backup, newest)) {
                 // If this fails, the next copy tries again.
                 let _ = self.storage.remove(&name).await;

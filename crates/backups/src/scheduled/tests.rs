@@ -143,6 +143,8 @@ async fn only_old_partial_files_of_this_cluster_are_removed() {
         stranger.backup_name(earlier),
     ];
     let drafts = names.each_ref().map(|name| copying.dir.path().join(name).with_extension("part"));
+    let download = format!("{}.download.part", names[0]);
+    copying.store.put(&download, "half");
     let copies = names.map(|name| format!("{name}.1f.part"));
     for (draft, copy) in drafts.iter().zip(&copies) {
         std::fs::write(draft, "half").unwrap();
@@ -151,6 +153,7 @@ async fn only_old_partial_files_of_this_cluster_are_removed() {
 
     let newest = copying.back_up(5).await;
     remove_abandoned_drafts(copying.dir.path(), &owner, &newest);
+    assert!(copying.store.get(&download).is_some());
     assert_eq!(drafts.map(|draft| draft.exists()), [false, true, true]);
     assert_eq!(copies.map(|copy| copying.store.get(&copy).is_some()), [false, true, true]);
 }
