@@ -104,13 +104,17 @@ def test_delivered_records_make_room_and_are_still_found(tmp_path, disk):
         place = {"deliver_to": f"s3://{NAME}/trail", "s3_endpoint": store.endpoint}
         settings = on_disk(disk, drop_for_space=True, deliver_every="1s", **place)
         with serving(tmp_path, settings, credentials) as server:
-            _, first = write_records(server, disk)
+            key, first = write_records(server, disk)
 
-            def has_delivered_segments():
+            def delivered_count():
                 state = disk / "trail/delivery.json"
-                return state.exists() and json.loads(state.read_text())["extent"]["end"] > 150
+                return state.exists() and json.loads(state.read_text())["extent"]["end"]
 
-            eventually(has_delivered_segments, 60, server.output)
+            eventually(lambda: delivered_count() > 150, 60, server.output)
+            # The node reports a delivery to the cluster before it begins the next one.
+            count = delivered_count()
+            server.client().describe_key(KeyId=key)
+            eventually(lambda: delivered_count() > count, 60, server.output)
             eventually((disk / "trail/dropped").exists, 30, server.output)
             occupy(disk)
             eventually(lambda: free_bytes(disk) >= FLOOR_BYTES, 60, server.output)
