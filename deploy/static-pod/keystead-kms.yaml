@@ -24,6 +24,7 @@ spec:
           value: /etc/keystead-kms/ca.pem
         - name: AWS_SHARED_CREDENTIALS_FILE
           value: /etc/keystead-kms/credentials
+        # A second plugin on this machine needs another port, here and in the probe.
         - name: KEYSTEAD_OPERATIONS_LISTEN
           value: 127.0.0.1:9478
       readinessProbe:
