@@ -48,6 +48,17 @@ groups:
             A restart mends none of these. If it has lost its state, run `keystead recover`.
             See docs/recover/node-down.md.
 
+      - alert: KeysteadGatewayNotReady
+        expr: keystead_gateway_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The gateway {{ $labels.instance }} cannot use its cluster.
+          runbook: >-
+            The gateway's log names the cause. If the nodes are ready, check the gateway's endpoints, its CA and its
+            credentials. Restart no machine or API server that needs the gateway meanwhile.
+            See docs/operate/monitoring.md#gateways.
+
       - alert: KeysteadNodeSealed
         expr: keystead_sealed == 1
         for: 2m

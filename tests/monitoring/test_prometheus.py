@@ -15,8 +15,8 @@ FOLDER = ROOT / "deploy/monitoring"
 PANELS = json.loads((FOLDER / "dashboard.json").read_text())["panels"]
 QUERIES = [target["expr"] for panel in PANELS for target in panel.get("targets", [])]
 NAME = re.compile(r"\bkeystead_\w+")
-# They need a second Region, a caller beyond its quota, or a bucket.
-NOT_HERE = re.compile("keystead_(region_|throttled_|audit_delivery_failing)")
+# They need a second Region, a gateway, a caller beyond its quota, or a bucket.
+NOT_HERE = re.compile("keystead_(region_|gateway_|throttled_|audit_delivery_failing)")
 PATIENCE_SECONDS = 60
 
 

@@ -97,6 +97,15 @@ pub async fn start_operations_port<G: Gateway>(address: SocketAddr, gateway: Arc
         }
     };
     let port = Arc::new(OperationsPort { gateway, metrics: Metrics::install(None) });
+    metrics::describe_gauge!(
+        "keystead_gateway_ready",
+        "On a gateway: 1 if it can use its cluster, else 0."
+    );
+    metrics::describe_counter!(
+        "keystead_gateway_requests_total",
+        "On a gateway: requests of clients, by outcome (`served`, `refused`, or `failed` if it \
+         could not use its cluster)."
+    );
     // Prometheus sees the first failure as an increase only if it has seen a zero before.
     for outcome in [Outcome::Served, Outcome::Refused, Outcome::Failed] {
         outcome.counter().increment(0);
