@@ -19,9 +19,10 @@ from protocols.kubernetes.plugin import Plugin
 from protocols.tang.tang_site import gateway_of
 from protocols.xks.test_xks import Xks
 from support import ports
+from support.audit_answers import console, tailing
 from support.audit_trail import keystead, output
 from support.cluster import running
-from support.node import ACCOUNT, eventually
+from support.node import ACCOUNT, clean_environment, eventually
 from support.vault_api import is_listening
 
 # PyKMIP takes several hosts, but only one port.
@@ -104,9 +105,25 @@ def test_commands_pass_over_the_first_machine(cluster, tmp_path, fault):
             assert "CreateKey" in run("audit", "search", "--operation", "CreateKey").stdout
             assert "SYMMETRIC_DEFAULT" in run("inventory", "--output", "json").stdout
             assert "about one node" in run("seal", "now").stderr
+            assert "about one node" in run("backup", "create", "--local", tmp_path / "b").stderr
             assert run("key", "list", "--endpoint-url", first.endpoint).returncode == 1
             address = f"127.0.0.1:{first.ports['operators']}"
             assert run("cluster", "status", "--address", address).returncode == 1
+
+
+def test_running_commands_outlast_their_machine(cluster, tmp_path):
+    first, second, _ = cluster.settle().nodes
+    second.lead()
+    write_profile(tmp_path, cluster, machines_of(cluster))
+    with (
+        console(clean_environment(), "--profile", tmp_path) as get,
+        tailing(first, "--operation", "CreateKey", profile=tmp_path) as printed,
+        dead(first),
+    ):
+        key = second.client().create_key()["KeyMetadata"]["KeyId"]
+        assert key in get("keys")
+        assert second.name in get("cluster")
+        eventually(lambda: key in printed(), 60, printed)
 
 
 @contextlib.contextmanager

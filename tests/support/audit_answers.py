@@ -80,9 +80,10 @@ def lookup_events(node, operation):
 
 
 @contextlib.contextmanager
-def tailing(node, *arguments):
+def tailing(node, *arguments, profile=None):
     """Gives a function that returns all that `tail` has printed."""
-    command = [binary(), "audit", "tail", "--output", "json", "--config", node.configuration]
+    source = ("--profile", profile) if profile else ("--config", node.configuration)
+    command = [binary(), "audit", "tail", "--output", "json", *source]
     environment = clean_environment(**node.environment)
     with (
         tempfile.NamedTemporaryFile() as out,
@@ -109,9 +110,10 @@ def key_usage(shell, key):
 
 
 @contextlib.contextmanager
-def console(shell):
+def console(shell, *options):
     """Gives a function that gets a page."""
-    command = [binary(), "console", "--endpoint-url", shell["AWS_ENDPOINT_URL_KMS"]]
+    options = options or ("--endpoint-url", shell["AWS_ENDPOINT_URL_KMS"])
+    command = [binary(), "console", *options]
     with subprocess.Popen(command, env=shell, stdout=subprocess.PIPE, text=True) as process:
         try:
             link = next(line for line in process.stdout if line.startswith("http://")).strip()

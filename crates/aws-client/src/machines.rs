@@ -3,14 +3,15 @@
 //! The list has a file of its own, because AWS's tools and release 0.5.0 expect one address in each
 //! of the other files.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use http::Uri;
 use http::uri::Authority;
+use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
 use crate::profile_folder::{self, CONFIG_FILE};
@@ -18,6 +19,9 @@ use crate::settings::{self, parse_endpoint};
 use crate::warning::warn;
 
 pub const FILE: &str = "machine-addresses";
+/// Has the node that operators ask first. Nothing rewrites this file, because a command such as
+/// `seal now` acts on this node unless it has `--address`.
+pub const ADDRESS_FILE: &str = "operator-address";
 const HEADER: &str =
     "# Host, port for clients, port for operators. Commands keep this list up to date.\n";
 const REMOVED: &str = "removed";
@@ -62,14 +66,19 @@ fn is_host(text: &str) -> bool {
     text.parse::<Authority>().is_ok_and(|parsed| parsed.host() == text)
 }
 
-/// Returns no machines for a profile without the list.
+/// Returns no machines for a profile without the list, or if the list lacks the operators' node.
+/// Somebody has then pointed the folder elsewhere, perhaps at a restored copy with the same CA and
+/// credentials. A change that is meant for that copy must not reach the machines of the list.
 pub fn read(folder: &Path) -> Result<Vec<Machine>> {
     let path = folder.join(FILE);
     let failed = || format!("read {}", path.display());
-    match keystead_text_file::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        text => parse(&text.with_context(failed)?).with_context(failed),
-    }
+    let machines = match keystead_text_file::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        text => parse(&text.with_context(failed)?).with_context(failed)?,
+    };
+    let is_pointed_elsewhere = keystead_text_file::read(folder.join(ADDRESS_FILE))
+        .is_ok_and(|own| machines.iter().all(|it| it.operator_address() != own.trim()));
+    Ok(if is_pointed_elsewhere { Vec::new() } else { machines })
 }
 
 fn parse(text: &str) -> Result<Vec<Machine>> {
@@ -114,7 +123,7 @@ pub fn endpoints() -> Result<Vec<Uri>> {
 pub fn follow_members(folder: &Path, asked: &Machine, members: &[&str]) -> Result<()> {
     let known = read(folder)?;
     let machines = with_members(known.clone(), asked, members);
-    if machines == known {
+    if machines == known || is_protected(folder) {
         return Ok(());
     }
     // AWS's tools know only this endpoint, so it must not stay with a machine that has left.
@@ -147,26 +156,32 @@ fn with_members(mut machines: Vec<Machine>, asked: &Machine, members: &[&str]) -
     machines
 }
 
+/// A rename would also replace a read-only file, or a link that another tool maintains.
+fn is_protected(folder: &Path) -> bool {
+    [CONFIG_FILE, FILE].into_iter().any(|name| {
+        let file = fs::symlink_metadata(folder.join(name));
+        file.is_ok_and(|file| file.is_symlink() || file.permissions().readonly())
+    })
+}
+
 /// The new file gets the owner and the mode of the profile, even if the command runs under `sudo`.
 fn replace_file(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     let model = fs::metadata(folder.join(CONFIG_FILE))?;
-    let path = fs::canonicalize(folder.join(name)).unwrap_or_else(|_| folder.join(name));
-    let beside = path.with_extension(format!("keystead-{}", std::process::id()));
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
-    let mut write = || -> io::Result<()> {
-        fchown(&file, Some(model.uid()), Some(model.gid()))?;
-        file.set_permissions(model.permissions())?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&beside, &path)
-    };
-    write().inspect_err(|_| {
-        let _ = fs::remove_file(&beside);
-    })
+    let mut draft = NamedTempFile::new_in(folder)?;
+    fchown(draft.as_file(), Some(model.uid()), Some(model.gid()))?;
+    draft.as_file().set_permissions(model.permissions())?;
+    draft.write_all(text.as_bytes())?;
+    draft.as_file().sync_all()?;
+    draft.persist(folder.join(name))?;
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
+    use tempfile::TempDir;
+
     use super::*;
 
     const THREE: &str = "a 1 2\nb 1 2\nc 3 4\n";
@@ -188,6 +203,52 @@ mod tests {
     fn an_unfinished_cluster_or_a_private_network_changes_nothing() {
         assert_eq!(after(REPLACED, &["b"]), REPLACED);
         assert_eq!(after(THREE, &["10.0.0.1", "10.0.0.2", "10.0.0.3"]), THREE);
+    }
+
+    fn profile() -> TempDir {
+        let folder = TempDir::new().unwrap();
+        let config = "[profile admin]\nendpoint_url = https://balancer:1\n";
+        for (name, text) in [(CONFIG_FILE, config), (ADDRESS_FILE, "a:2\n"), (FILE, THREE)] {
+            fs::write(folder.path().join(name), text).unwrap();
+        }
+        folder
+    }
+
+    fn replace_first_machine(folder: &Path) -> String {
+        follow_members(folder, &Machine::new("b", 1, 2), &["b", "c", "d"]).unwrap();
+        render(&read(folder).unwrap()).replace(HEADER, "")
+    }
+
+    #[test]
+    fn a_folder_that_points_elsewhere_forgets_its_machines() {
+        let folder = profile();
+        fs::write(folder.path().join(ADDRESS_FILE), "copy:2\n").unwrap();
+        assert!(read(folder.path()).unwrap().is_empty());
+        let copy = Machine::new("copy", 1, 2);
+        follow_members(folder.path(), &copy, &["copy"]).unwrap();
+        assert_eq!(read(folder.path()).unwrap(), [copy]);
+    }
+
+    #[test]
+    fn read_only_files_and_links_stay() {
+        let (read_only, linked, target) = (profile(), profile(), profile());
+        let mode = fs::Permissions::from_mode(0o400);
+        fs::set_permissions(read_only.path().join(CONFIG_FILE), mode).unwrap();
+        fs::remove_file(linked.path().join(FILE)).unwrap();
+        symlink(target.path().join(FILE), linked.path().join(FILE)).unwrap();
+        assert_eq!(replace_first_machine(read_only.path()), THREE);
+        assert_eq!(replace_first_machine(linked.path()), THREE);
+    }
+
+    #[test]
+    fn concurrent_updates_leave_one_whole_list() {
+        let folder = profile();
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| assert_eq!(replace_first_machine(folder.path()), REPLACED));
+            }
+        });
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3);
     }
 
     #[test]

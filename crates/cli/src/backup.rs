@@ -148,7 +148,8 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     if !is_stdout && path.exists() {
         bail!("{} exists already; nothing was written", path.display());
     }
-    let mut client = region.connect().await?;
+    let mut client =
+        if local { region.connect_to_one_node().await? } else { region.connect().await? };
     let request = proto::CreateBackupRequest { region: region.region_name(), local };
     let parts = client.root_of_trust().create_backup(request).await.into_message()?;
     if is_stdout {
