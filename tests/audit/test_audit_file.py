@@ -152,6 +152,7 @@ def test_the_oldest_requests_are_dropped_at_the_limit(tmp_path):
         assert kept == answered[-len(kept) :]
         assert len(found(server, "--key", key, "--operation", "CreateKey")) == 1
         assert "as they were written" in output(server.run("audit", "verify"))
+        health.see(server, "AuditRecordsDropped")
 
 
 def test_a_foreign_file_with_the_name_of_a_segment_stays(tmp_path):

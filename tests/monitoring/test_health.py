@@ -77,7 +77,7 @@ def test_advice_ends_with_each_precaution(tmp_path):
         health.see_end(node, "DrillOverdue")
 
         health.see(node, "NoSpareSeal")
-        sealing.add(node, "--shares", "3", "--threshold", "2")
+        sealing.add(node, "--shares", "2/3")
         health.see_end(node, "NoSpareSeal")
 
         health.see(node, "NoBackupCopy")
@@ -104,29 +104,12 @@ def test_a_cluster_grows_and_a_removed_member_says_why_it_is_not_ready():
 
 
 @pytest.mark.slow
-def test_a_node_whose_seal_is_slow_to_read_is_starting():
-    with running(size=1) as cluster:
-        [node], seal = cluster.nodes, cluster.folder / "seal.key"
-        assert node.stop() == 0
-        with sealing.away(seal):
-            os.mkfifo(seal, 0o400)
-            node.launch()
-            health.see(node, "Starting")
-            node.kill()
-            seal.unlink()
-        health.see_end(node.start(), "Starting")
-
-
-@pytest.mark.slow
-def test_an_old_backup_that_cannot_be_removed(tmp_path):
-    folder = tmp_path / "backups"
-    with serving(tmp_path, {"backup": {"folder": str(folder), "every": "1s", "keep": 1}}) as node:
-        name = os.path.basename(node.await_logged("scheduled backup created")["path"])
-        obstacle = folder / f"2020{name[4:]}"
-        obstacle.mkdir()
-        assert obstacle.name in health.see(node, "BackupNotRemoved")["Cause"]
-        obstacle.rmdir()
-        health.see_end(node, "BackupNotRemoved")
+def test_diagnose_ends_although_the_disk_does_not_answer(tmp_path):
+    node = Server(tmp_path).initialise()
+    [current] = (tmp_path / "data").rglob("CURRENT")
+    current.unlink()
+    os.mkfifo(current)
+    health.see_stopped(node, "Unknown")
 
 
 def test_a_stopped_node_with_files_that_cannot_be_read(tmp_path):

@@ -7,6 +7,7 @@ import shutil
 import tomllib
 
 import pytest
+from support import health
 from support.archives import unpack
 from support.bucket import NAME, bucket
 from support.cluster import running
@@ -135,6 +136,7 @@ def test_a_copy_counts_although_an_old_one_cannot_be_removed(places, released):
         assert old in status["RemovalFailure"]
         assert "cannot remove an old backup" in node.output()
         assert len(files(places.prefix)) == 2
+        assert old in health.see(node, "BackupNotRemoved")["Cause"]
 
 
 def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released):

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from support import health
 from support.expect import refused
 from support.link import Links
 from support.node import OTHER_REGION, REGION, eventually
@@ -211,6 +212,15 @@ def test_the_alerts_about_a_peer_end_with_its_removal(both, links):
     eventually(lambda: node.metric(unreachable) > 0, WITHIN, lambda: status(both.here))
     remove(both.here, both.there)
     eventually(lambda: node.metric(unreachable) == 0, WITHIN, lambda: node.metric(unreachable))
+
+
+@pytest.mark.slow
+def test_a_peer_that_is_silent_for_a_minute_is_a_health_condition(both, links):
+    node = both.here.await_leader()
+    links.cut()
+    assert health.see(node, "RegionUnreachable", seconds=120)["Subject"] == OTHER_REGION
+    links.heal()
+    health.see_end(node, "RegionUnreachable")
 
 
 def test_what_is_known_of_a_region_that_is_out_of_reach(both, links):

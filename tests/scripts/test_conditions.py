@@ -6,7 +6,7 @@ import re
 ROOT = pathlib.Path(__file__).parents[2]
 LISTED = re.compile(r"^ +(\w+): (?:Critical|Warning|Advice),", re.MULTILINE)
 SEEN = re.compile(r'health\.see(?:_stopped)?\(\s*[^"\n]+,\s*"(\w+)"')
-# A condition that needs many minutes to begin is provoked in Rust, with a supplied time.
+# A condition that needs many minutes to begin, or lasts only a moment, is provoked in Rust.
 PROVOKED = re.compile(r"provoke\(\s*Condition::(\w+)")
 
 

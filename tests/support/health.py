@@ -101,7 +101,7 @@ def findings(node, condition):
 def see(node, condition, *, asked=None, seconds=SECONDS):
     """Waits until `node` finds the condition, checks every view, and returns the first finding.
 
-    The log and the metrics are those of `node`. The commands ask the member `asked`, or else `node`.
+    The log and the metrics are those of `node`. The commands ask `asked`, or else `node`.
     """
     eventually(lambda: findings(asked or node, condition), seconds, node.output)
     _await_views(node, asked, condition, True)

@@ -99,7 +99,7 @@ conditions! {
             without it, run `keystead recover` first.";
     /// The node does not answer, and its data directory cannot be read.
     Unknown: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeDown"
-        => "Repeat this as the user that runs the node.";
+        => "Repeat this as the user that runs the node. If that fails too, check the disk.";
 
     // Disks and clocks.
 

@@ -9,6 +9,7 @@ mod situation;
 use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -18,7 +19,7 @@ use http_body_util::Full;
 use keystead_admin_api::client::AdminClient;
 use keystead_aws_client::transport::send;
 use keystead_config::{Config, RedactedConfig};
-use keystead_health::Answer;
+use keystead_health::{Answer, Condition};
 use keystead_server::admin::AdminSocket;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -26,7 +27,7 @@ use tokio::process::Command;
 use crate::output;
 use crate::secret::eprint_line;
 use crate::server::ConfigArguments;
-use program::{stdout_of, stdout_within, within_timeout};
+use program::{read_disk, stdout_of, stdout_within, within_timeout};
 
 /// A member that does not answer takes five seconds of this.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,7 +51,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         None => log::from_journal().await,
     };
     let node = match Config::load(path) {
-        Ok(config) => Ok(node_report(&config, path).await),
+        Ok(config) => Ok(node_report(Arc::new(config), path).await),
         Err(error) => Err(error),
     };
     let (settings, redacted, log) = match RedactedConfig::load(path) {
@@ -85,7 +86,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     Ok(())
 }
 
-async fn node_report(config: &Config, file: &Path) -> Value {
+async fn node_report(config: Arc<Config>, file: &Path) -> Value {
     let command_json = |command| command_json(command, &config.data_dir);
     let (health, status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
         ask_for_health(&config.data_dir),
@@ -98,7 +99,16 @@ async fn node_report(config: &Config, file: &Path) -> Value {
         fetch_page(config.monitoring_addr, "/metrics"),
     );
     let (status, seals) = (value_or_error(status), value_or_error(seals));
-    let situations = situation::find(&status, &seals, config, keystead_region::clock::now());
+    let situations = read_disk({
+        let (status, seals, config) = (status.clone(), seals.clone(), config.clone());
+        move || situation::find(&status, &seals, &config, keystead_region::clock::now())
+    });
+    let files = read_disk({
+        let config = config.clone();
+        move || json!(machine::describe_files(&config))
+    });
+    let (situations, files) = tokio::join!(situations, files);
+    let situations = situations.unwrap_or_else(|_| vec![Condition::Unknown]);
     let mut survey = json!({});
     if situations.iter().copied().any(situation::needs_survey) {
         survey = value_or_error(survey_report(file).await);
@@ -108,7 +118,7 @@ async fn node_report(config: &Config, file: &Path) -> Value {
         "Health": value_or_error(health.map(|answer| answer.to_json())),
         "Survey": survey,
         "Warnings": config.warnings(),
-        "Files": machine::describe_files(config),
+        "Files": value_or_error(files),
         "Status": status,
         "Cluster": value_or_error(cluster),
         "Seals": seals,

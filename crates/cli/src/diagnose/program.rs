@@ -1,4 +1,4 @@
-//! Runs external programs, with a timeout, for the report of `keystead diagnose`.
+//! Runs external programs and reads disks, with a timeout, for the report of `keystead diagnose`.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -8,9 +8,16 @@ use tokio::process::Command;
 
 /// The timeout for each part of a report.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Opening a large database takes longer.
+const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn within_timeout<T>(part: impl Future<Output = T>) -> Result<T> {
     within(TIMEOUT, part).await
+}
+
+/// Runs a part on a thread of its own, because the disk may hang.
+pub async fn read_disk<T: Send + 'static>(part: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+    Ok(within(DISK_TIMEOUT, tokio::task::spawn_blocking(part)).await??)
 }
 
 async fn within<T>(limit: Duration, part: impl Future<Output = T>) -> Result<T> {

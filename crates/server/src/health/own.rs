@@ -118,3 +118,27 @@ fn not_started(readiness: &Readiness) -> Finding {
     let how = if has_manual_seal(&seals) { "" } else { " --automatic" };
     Finding::of(Condition::Sealed).with_command(Place::Member, format!("keystead unseal{how}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn provoke(condition: Condition, readiness: &Arc<Readiness>) {
+        assert_eq!(look(readiness).await.findings, [Finding::of(condition).found_by("this node")]);
+    }
+
+    #[tokio::test]
+    async fn a_node_is_starting_until_it_has_its_regions() {
+        let readiness = Arc::new(Readiness::starting());
+        provoke(Condition::Starting, &readiness).await;
+        readiness.mark_started(Vec::new());
+        assert!(look(&readiness).await.findings.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_probe_that_hangs_leaves_the_answer_incomplete() {
+        let readiness = Arc::new(Readiness::new(Vec::new()));
+        let _hanging = readiness.health.on_disk.turn.clone().lock_owned().await;
+        assert_eq!(look(&readiness).await.not_asked.len(), 1);
+    }
+}
