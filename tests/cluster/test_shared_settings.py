@@ -1,9 +1,11 @@
 """The cluster records its machines and their settings, and says where they differ."""
 
 import json
+import pathlib
 import shutil
 
 from support import health
+from support.certificates import Authority
 from support.cluster import running
 from support.node import ACCOUNT, eventually, serving
 
@@ -49,6 +51,34 @@ def test_a_member_that_lacks_a_setting_adopts_it_and_a_removed_one_leaves_the_re
         last.kill()
         cluster.nodes.remove(last)
         await_machines(first, 2)
+
+
+def test_a_change_is_reported_only_until_all_members_have_it(tmp_path):
+    with running({"security": {"require_token_proof": True}}) as cluster:
+        first, *others = cluster.nodes
+        await_machines(first, 3)
+        cas = tmp_path / "operators.pem"
+        present = pathlib.Path(cluster.sections["admin"]["client_ca"]).read_bytes()
+        cas.write_bytes(present + Authority("further operators").pem)
+        cluster.settings = {
+            "admin": {"client_ca": str(cas)},
+            "security": {"require_token_proof": False},
+        }
+        first.own = {"keys": {"erase_within": "60m"}}
+        first.configure().restart()
+        finding = health.see(first, "SettingsDiffer")
+        assert "admin.client_ca.public_keys" in finding["Cause"]
+        assert "require_token_proof" in finding["Cause"]
+        assert not finding["Commands"], "an adoption changes no local value"
+
+        for node in others:
+            node.configure().restart()
+        health.see_end(first, "SettingsDiffer")
+        eventually(
+            lambda: not any(one["Differences"] for one in record(first)["Machines"]),
+            60,
+            first.output,
+        )
 
 
 def test_a_restored_cluster_says_what_it_lacks(tmp_path):

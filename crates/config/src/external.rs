@@ -31,7 +31,7 @@ const DEFAULT_HSM_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct ExternalConfig {
     proxies: Vec<Table>,
     hsms: Vec<Table>,
-    attestation_ca_file: Option<PathBuf>,
+    pub(crate) attestation_ca_file: Option<PathBuf>,
 }
 
 impl ExternalConfig {

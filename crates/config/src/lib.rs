@@ -128,7 +128,7 @@ pub struct Config {
     pub outbound_proxy: Option<OutboundProxy>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
-    /// The settings that the node reports to its cluster.
+    /// The settings that members should share.
     pub shared: shared::SharedSettings,
 }
 

@@ -80,6 +80,8 @@ async fn run_node(
     (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
 ) -> Result<bool> {
+    // The files of the CAs may change while the node waits for its cluster or its seal.
+    let settings = keystead_config::shared::read_report(config);
     let clients = Listener::bind(config.client_addr, load_tls(config)?)
         .await?
         .with_proxies(config.proxies.clone());
@@ -165,7 +167,7 @@ async fn run_node(
         %operations,
         "serving"
     );
-    tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), config.shared.clone()));
+    tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), settings));
     if peers.is_some() {
         let seeds = config.cluster.seeds.clone();
         tokio::spawn(async move {

@@ -14,6 +14,7 @@ use keystead_backups::archive::{Archive, ArchivePlace, Retention};
 use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::schedule::Schedule;
 use keystead_cloudtrail::DeliveryOptions;
+use keystead_config::shared::{SharedSettings, preview_adoption};
 use keystead_config::{BackupConfig, Config, ExternalConfig};
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
@@ -136,11 +137,13 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
     let delivery = config.audit.delivery.clone();
     let audit_delivery =
         delivery.map(|(location, interval)| DeliveryOptions { location, interval });
+    let file = file.to_owned();
+    let preview = move |cluster: &SharedSettings| preview_adoption(&file, cluster);
     Ok(RegionOptions {
         kms,
         maintenance,
         enrolment: Enrolment::new(config.cluster.learner),
-        is_adoptable: Some(keystead_config::shared::is_adoptable),
+        preview_adoption: Some(Box::new(preview)),
         audit_delivery,
     })
 }

@@ -1,5 +1,6 @@
 //! The components that serve one Region on this node, and their background tasks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
@@ -16,14 +17,18 @@ use keystead_region::region::RegionServer;
 
 use crate::kmip_expiries::KmipExpiries;
 
+type Settings = BTreeMap<String, String>;
+/// Takes the cluster's settings, and returns those that this node would have after
+/// `keystead cluster adopt-settings` and a restart. It reads the configuration file.
+type AdoptionPreview = Box<dyn Fn(&Settings) -> Option<Settings> + Send + Sync>;
+
 /// The options of a [`ServedRegion`]. The default suits a node without a configuration file.
 #[derive(Default)]
 pub struct RegionOptions {
     pub kms: KmsOptions,
     pub maintenance: MaintenanceSettings,
     pub enrolment: Enrolment,
-    /// Says by its name and value whether `keystead cluster adopt-settings` takes a setting.
-    pub is_adoptable: Option<fn(&str, &str) -> bool>,
+    pub preview_adoption: Option<AdoptionPreview>,
     pub audit_delivery: Option<DeliveryOptions>,
 }
 
@@ -36,7 +41,7 @@ pub struct ServedRegion {
     pub(crate) kmip_expiries: KmipExpiries,
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
-    pub(crate) is_adoptable: Option<fn(&str, &str) -> bool>,
+    pub(crate) preview_adoption: Option<AdoptionPreview>,
     pub(crate) maintenance: MaintenanceSettings,
     pub(crate) prepared_seal_changes: PreparedChanges,
 }
@@ -47,7 +52,8 @@ impl ServedRegion {
         audit: Arc<AuditTrail>,
         options: RegionOptions,
     ) -> Arc<Self> {
-        let RegionOptions { kms, maintenance, enrolment, is_adoptable, audit_delivery } = options;
+        let RegionOptions { kms, maintenance, enrolment, preview_adoption, audit_delivery } =
+            options;
         server.archive = maintenance.archive.as_ref().map(archive::Archive::link);
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
         let exchange = PeerExchange::new(server.clone());
@@ -62,7 +68,7 @@ impl ServedRegion {
             kmip_expiries: KmipExpiries::default(),
             peer_exchange: exchange,
             enrolment,
-            is_adoptable,
+            preview_adoption,
             maintenance,
             prepared_seal_changes: prepared,
         })

@@ -7,6 +7,9 @@ use keystead_types::NodeId;
 use crate::proto::{MachineRecord, SetupRecord};
 
 impl SetupRecord {
+    /// Ends the name of a value that is a digest of the public keys of trusted CAs.
+    pub const CA_SUFFIX: &str = ".public_keys";
+
     pub fn machine(&self, node: NodeId) -> Option<&MachineRecord> {
         self.machines.iter().find(|machine| machine.node_id == node.0)
     }
@@ -19,8 +22,8 @@ impl SetupRecord {
 
     /// Says in a clause how one setting of a machine differs from the cluster's.
     pub fn describe_difference(&self, name: &str, own: &BTreeMap<String, String>) -> String {
-        let here = own.get(name).map_or("not set", String::as_str);
-        let usual = self.settings.get(name).map_or("not set", String::as_str);
+        let here = own.get(name).map_or("not set (the default)", String::as_str);
+        let usual = self.settings.get(name).map_or("not set (the default)", String::as_str);
         format!("{name} is {here} on this machine, and {usual} in the cluster's record")
     }
 

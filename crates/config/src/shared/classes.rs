@@ -67,6 +67,29 @@ const ADOPTED: &[(&str, Form)] = &[
     ("quotas.policy_size", Form::Number),
 ];
 
+/// A default counts as not set. Each duration is in its largest unit.
+pub(super) const DEFAULTS: &[(&str, &str)] = &[
+    ("transit.mounts", "transit"),
+    ("transit.max_token_lifetime", "32d"),
+    ("cluster.heal_after", "5m"),
+    ("cluster.heartbeat_interval", "100ms"),
+    ("cluster.election_timeout", "400ms"),
+    ("backup.every", "1d"),
+    ("backup.keep", "7"),
+    ("audit.when_full", "drop_oldest"),
+    ("audit.keep_for", "90d"),
+    ("audit.keep_changes_for", "3650d"),
+    ("audit.deliver_every", "5m"),
+    ("keys.use_interval", "1m"),
+    ("keys.erase_within", "1h"),
+    ("quotas.keys_per_account", "100000"),
+    ("quotas.aliases_per_key", "50"),
+    ("quotas.grants_per_key", "50000"),
+    ("quotas.tags_per_key", "50"),
+    ("quotas.stored_keys_per_key", "100000"),
+    ("quotas.policy_size", "32768"),
+];
+
 /// The cluster records these, and only a person sets them.
 const COMPARED: &[&str] = &[
     "listen.allow_plain_http",

@@ -1,14 +1,15 @@
 //! Changes settings in the text of a configuration, and keeps its comments and its layout.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use toml::{Table, Value};
 
 use super::classes::{Class, Form, classes_of};
-use super::values::SharedSettings;
+use super::values::{SharedSettings, read_report};
 use crate::Config;
-use crate::read::{apply_env_overrides, parse_toml};
+use crate::read::{apply_env_overrides, env_var, parse_toml};
 use crate::settings::SETTINGS;
 
 /// Ends each line that [`adopt`] adds, so that an installation can tell it from a user's edit.
@@ -22,9 +23,13 @@ pub struct Adoption {
     pub settings: SharedSettings,
 }
 
-/// Whether a machine that lacks this setting may take this value from its cluster.
-pub fn is_adoptable(name: &str, value: &str) -> bool {
-    to_toml(name, value).is_some()
+/// Returns what this node would report after an adoption and a restart; `None` if the adoption would fail.
+pub fn preview_adoption(file: &Path, cluster: &SharedSettings) -> Option<SharedSettings> {
+    if !file.symlink_metadata().ok()?.is_file() {
+        return None;
+    }
+    let text = std::fs::read_to_string(file).ok()?;
+    Some(adopt(&text, cluster, &env_var).ok()?.settings)
 }
 
 /// Adds the harmless settings of a cluster that neither the text nor a variable sets. It leaves a
@@ -34,7 +39,7 @@ pub fn adopt(
     cluster: &SharedSettings,
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Adoption> {
-    let settings = Config::parse(text, variable)?.shared;
+    let settings = read_report(&Config::parse(text, variable)?);
     let mut local = parse_toml(text)?;
     apply_env_overrides(&mut local, SETTINGS, variable);
     let mut sections = BTreeMap::<&str, Vec<(&str, Value)>>::new();
@@ -52,7 +57,7 @@ pub fn adopt(
             && let Ok(config) = Config::parse(&text, variable)
         {
             adoption.added.extend(missing.iter().map(|(name, _)| name.to_string()));
-            adoption.settings = config.shared;
+            adoption.settings = read_report(&config);
             adoption.text = text;
         }
     }

@@ -7,6 +7,8 @@ mod editing;
 mod tests;
 mod values;
 
-pub use editing::{Adoption, adopt, copy_identity, is_adoptable, keep_adopted, without_adopted};
-pub use values::SharedSettings;
+pub use editing::{
+    Adoption, adopt, copy_identity, keep_adopted, preview_adoption, without_adopted,
+};
 pub(crate) use values::of_table;
+pub use values::{SharedSettings, read_report};

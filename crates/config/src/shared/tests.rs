@@ -1,4 +1,4 @@
-use super::classes::{Class, classes_of};
+use super::classes::{Class, DEFAULTS, classes_of};
 use super::editing::{adopt, copy_identity, keep_adopted, without_adopted};
 use super::values::{SharedSettings, of_table};
 use crate::Config;
@@ -47,9 +47,9 @@ fn no_secret_in_a_url_or_in_place_of_a_file_is_recorded() {
 
 #[test]
 fn the_spelling_of_a_value_makes_no_difference() {
-    let one = "transit.mounts = ['b', 'a']\nbackup.every = '24h'\nbackup.keep = 3\n\
+    let one = "transit.mounts = ['b', 'a']\nbackup.every = '48h'\nbackup.keep = 3\n\
                backup.archive = false\nkmip.listen = ':1'\nseal.path = '/a'\nname = 'a'";
-    let other = "transit.mounts = 'a,b'\nbackup.every = '1d'\nbackup.keep = '3'\n\
+    let other = "transit.mounts = 'a,b'\nbackup.every = '2d'\nbackup.keep = '3'\n\
                  kmip.listen = '0.0.0.0:1'\nseal.path = ['/b']\nname = 'b'";
     assert_eq!(recorded(one), recorded(other));
     assert_ne!(recorded("[[hsm]]\ntoken = 'a'"), recorded("[[hsm]]\ntoken = 'b'"));
@@ -100,4 +100,17 @@ fn a_new_identity_keeps_all_other_lines() {
     assert_eq!(config.name, "b");
     assert_eq!(config.cluster.advertise.unwrap(), "b:1");
     assert_eq!(config.cluster.seeds, ["b:1", "c:1"]);
+}
+
+#[test]
+fn a_default_that_is_spelled_out_changes_neither_the_node_nor_its_record() {
+    let text = format!(
+        "backup.folder = '/b'\naudit.deliver_to = 's3://audit/a'\n\
+         transit.account = '111122223333'\n{PLAIN}"
+    );
+    let plain = Config::parse(&text, |_| None).unwrap();
+    for (name, value) in DEFAULTS {
+        let spelled_out = format!("{name} = '{value}'\n{text}");
+        assert_eq!(Config::parse(&spelled_out, |_| None).unwrap(), plain, "{name}");
+    }
 }

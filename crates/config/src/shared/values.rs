@@ -1,13 +1,16 @@
 //! Turns a configuration into the values that the cluster records. They hold no secrets, and are the
 //! same whether a file or a variable has set them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_crypto::digest::sha256;
+use keystead_net::trusted_cas;
+use keystead_state::proto::SetupRecord;
 use keystead_types::lower_hex;
 use toml::{Table, Value};
 
-use super::classes::{Class, Form, classes_of};
+use super::classes::{Class, DEFAULTS, Form, classes_of};
+use crate::Config;
 use crate::listen::parse_address;
 use crate::read::{full_name, parse_duration};
 use crate::redact::{REDACTED, looks_like_key};
@@ -20,6 +23,26 @@ pub type SharedSettings = BTreeMap<String, String>;
 const IS_SET: &str = "(set)";
 /// The record has only the digest of a longer value.
 const MAX_VALUE_BYTES: usize = 4096;
+
+/// Returns what a node reports if it starts now: its settings, and digests of the CAs that vouch for its
+/// callers. The CAs of other services are left out, because they often come with the operating system.
+pub fn read_report(config: &Config) -> SharedSettings {
+    let mut settings = config.shared.clone();
+    for (name, files) in [
+        ("admin.client_ca", Vec::from_iter(config.admin.iter().map(|admin| &admin.client_ca))),
+        ("client_ca", Vec::from_iter(config.client_cas.iter().map(|ca| &ca.file))),
+        ("attestation.ca_file", Vec::from_iter(&config.external.attestation_ca_file)),
+    ] {
+        let stores = files.into_iter().filter_map(|file| trusted_cas::from_file(file));
+        let cas = stores.flat_map(|store| store.roots);
+        let keys = BTreeSet::from_iter(cas.map(|ca| sha256(&ca.subject_public_key_info)));
+        if !keys.is_empty() {
+            let digest = sha256(&Vec::from_iter(keys.into_iter().flatten()));
+            settings.insert(format!("{name}{}", SetupRecord::CA_SUFFIX), lower_hex(&digest[..16]));
+        }
+    }
+    settings
+}
 
 pub(crate) fn of_table(table: &Table) -> SharedSettings {
     let mut settings = of_section("", table);
@@ -46,7 +69,8 @@ fn of_section(section: &str, table: &Table) -> SharedSettings {
             }
             (None, _) => continue,
         };
-        if !text.is_empty() {
+        let is_default = DEFAULTS.iter().any(|(known, usual)| *known == name && *usual == text);
+        if !text.is_empty() && !is_default {
             settings.insert(name, text);
         }
     }

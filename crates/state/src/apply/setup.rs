@@ -1,7 +1,7 @@
 //! Records the members' machines, and derives the cluster's settings from theirs.
 //!
 //! The cluster gains a setting when a majority has it. It changes or loses one only when a member has
-//! changed its own, or an operator accepts that. So new machines cannot make it forget anything.
+//! changed its own, or an operator accepts that. So new machines cannot make it forget a setting.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,9 @@ pub(super) fn record_machine(next: &mut Transition<'_>, op: &RecordMachine) -> O
     record.machines.push(machine);
     record.machines.sort_by_key(|machine| machine.node_id);
     for name in disputed_settings(&record) {
-        if edited.contains(&name) || !record.settings.contains_key(&name) {
+        // A restore may replace a stolen CA, and nothing must then ask for the old one.
+        let is_ca = name.ends_with(SetupRecord::CA_SUFFIX);
+        if is_ca || edited.contains(&name) || !record.settings.contains_key(&name) {
             follow_majority(&mut record, &name, op.members.len());
         }
     }

@@ -70,3 +70,15 @@ fn a_difference_is_accepted_until_either_side_changes() {
         assert!(record(&node).machines[0].accepted.is_empty());
     }
 }
+
+#[test]
+fn new_machines_may_replace_a_ca() {
+    let mut node = cluster_with(None);
+    let name = format!("admin.client_ca{}", SetupRecord::CA_SUFFIX);
+    for (node_id, digest) in [(4, "stolen"), (5, "new")] {
+        let settings = [(name.clone(), digest.to_owned())].into();
+        let machine = Some(MachineRecord { node_id, settings, ..MachineRecord::default() });
+        node.run(Operation::RecordMachine(RecordMachine { machine, members: vec![node_id] }));
+        assert_eq!(record(&node).settings[&name], digest);
+    }
+}

@@ -37,9 +37,6 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(healing::disk_hangs(facts));
     found.extend(healing::is_off(facts));
 
-    // The setup that members share.
-    found.extend(setup::in_memory(facts));
-
     // Certificates.
 
     // The audit trail.
@@ -51,6 +48,9 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
 pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     expiry::keep_kmip_dates(facts);
+
+    // The setup that members share.
+    found.extend(setup::on_disk(facts));
 
     // Data that was set aside.
     found.extend(healing::data_set_aside(facts));

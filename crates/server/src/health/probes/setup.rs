@@ -9,7 +9,7 @@ use crate::health::facts::Facts;
 
 const OR_ACCEPT: &str = "If the difference is intended, run `keystead cluster accept-settings`.";
 
-pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
+pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let Some(record) = facts.view.setup() else { return Vec::new() };
     let Some(own) = record.machine(facts.status.node_id) else { return Vec::new() };
     // The cluster has no settings before a majority has reported.
@@ -53,13 +53,15 @@ fn finding(
         let next = format!("Set the chart's values, and let all pods restart. {OR_ACCEPT}");
         return Finding::new(condition, cause, next);
     }
-    let is_adoptable = facts.served.is_adoptable.unwrap_or(|_, _| false);
-    let can_adopt = names.iter().any(|name| {
-        !own.settings.contains_key(name)
-            && record.settings.get(name).is_some_and(|value| is_adoptable(name, value))
+    let adopted =
+        facts.served.preview_adoption.as_ref().and_then(|preview| preview(&record.settings));
+    let can_adopt = adopted.is_some_and(|adopted| {
+        names.iter().any(|name| adopted.get(name) == record.settings.get(name))
     });
     if !can_adopt {
-        let next = format!("Edit the configuration, and restart one node at a time. {OR_ACCEPT}");
+        let next = format!(
+            "Give all members the same settings and CAs, and restart one node at a time. {OR_ACCEPT}"
+        );
         return Finding::new(condition, cause, next);
     }
     let next = format!(
