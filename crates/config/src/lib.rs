@@ -94,6 +94,8 @@ pub struct Config {
     pub proxies: ProxyOptions,
     /// The certificate chain and private key files. `None` for plain HTTP.
     pub tls: Option<(PathBuf, PathBuf)>,
+    /// Whether the node renews that certificate.
+    pub renews_tls: bool,
     /// The CAs for client certificates of gRPC callers, each with the accounts it may vouch for.
     pub client_cas: Vec<ClientCaConfig>,
     /// The admin listener for remote operators, if there is one.
@@ -199,8 +201,8 @@ impl Config {
         let of_kmip =
             self.kmip.as_ref().map(|kmip| &kmip.tls).filter(|own| self.tls.as_ref() != Some(own));
         for (certificate, _) in certificates.chain(of_kmip) {
-            warnings
-                .extend(keystead_net::tls::certificate_warnings(certificate).into_iter().flatten());
+            let served = keystead_lifecycle::renewal::served_file(certificate, &self.data_dir);
+            warnings.extend(keystead_net::tls::certificate_warnings(&served).into_iter().flatten());
         }
         let of_callers = self.client_cas.iter().map(|ca| &ca.file);
         for file in of_callers.chain(self.admin.as_ref().map(|admin| &admin.client_ca)) {
@@ -243,6 +245,10 @@ impl Config {
         if tls.is_none() && !client_authorities.is_empty() {
             bail!("client_ca requires [tls]: client certificates are sent over TLS");
         }
+        let renews_tls = read.flag("tls", "renew")?;
+        if tls.is_none() && renews_tls {
+            bail!("tls.renew requires tls.certificate and tls.key");
+        }
         let proxies = proxies::read_proxies(&read)?;
         let has_remote_clients = !clients.ip().is_loopback() || proxies.proxy_protocol;
         let may_get_plain_http = proxies.forwarded_headers || (tls.is_none() && has_remote_clients);
@@ -265,6 +271,7 @@ impl Config {
             admin: read_admin(&read, tls.as_ref())?,
             kmip: kmip::read(&read, read_cert_and_key_paths(&read, "kmip")?, tls.as_ref())?,
             tls,
+            renews_tls,
             client_cas: client_authorities,
             seals: seals::read_seals(&read)?,
             backups: backup::read_backups(&read)?,

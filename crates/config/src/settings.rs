@@ -58,6 +58,7 @@ pub const SETTINGS: &[Setting] = &[
     ("outbound", "no_proxy", "domains, addresses and CIDR ranges that are reached without it"),
     ("tls", "certificate", "PEM file with the certificate chain for clients"),
     ("tls", "key", "PEM file with its private key"),
+    ("tls", "renew", "renew the certificate if it comes from a recovery kit; default: false"),
     (
         "jwks",
         "account",

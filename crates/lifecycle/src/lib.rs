@@ -11,6 +11,7 @@ pub mod issuer_keys;
 pub mod join_credential;
 pub mod key_stores;
 pub mod recovery;
+pub mod renewal;
 pub mod rewrap;
 mod rotation;
 pub mod salvage;

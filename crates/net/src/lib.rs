@@ -6,6 +6,7 @@ pub mod body;
 pub mod budget;
 pub mod cause;
 pub mod certificate_expiry;
+pub mod certificate_facts;
 mod chain;
 pub mod client;
 pub mod client_certificate;

@@ -4,7 +4,7 @@
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -18,6 +18,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, SupportedProtocolVersion, version};
 use tokio::time::MissedTickBehavior;
 
+use crate::certificate_facts::CertificateFacts;
 use crate::chain;
 use crate::client_certificate::{ClientCaConfig, ClientCaVerifier};
 use crate::tls_error::TlsError;
@@ -67,12 +68,13 @@ impl TlsIdentity {
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
         let loaded_from = CertAndKeyMetadata::read(cert, key);
-        let current = ArcSwap::from_pointee(load_certified_key(cert, key, &provider)?);
+        let loaded = load_certified_key(cert, key, &provider)?;
         let files = Arc::new(CertificateFiles {
             cert: cert.to_owned(),
             key: key.to_owned(),
             provider: Arc::clone(&provider),
-            current,
+            installed: Mutex::new(facts_of(&loaded)),
+            current: ArcSwap::from_pointee(loaded),
         });
         let resolver = Arc::clone(&files) as Arc<dyn ResolvesServerCert>;
         let asks_for_certificates = verifier.offer_client_auth();
@@ -135,14 +137,40 @@ impl TlsIdentity {
     }
 }
 
-/// The certificate chain that a listener presents. After a failed reload, it differs from the file.
-#[derive(Debug)]
+/// The certificate chain that a listener presents. After a renewal or a failed reload, it differs
+/// from the file.
+#[derive(Debug, Clone)]
 pub struct ServedChain(Arc<CertificateFiles>);
 
 impl ServedChain {
     pub fn validities(&self) -> Vec<Validity> {
         validity::of_chain(&self.0.cert, &self.0.current.load().cert)
     }
+
+    pub fn file(&self) -> &Path {
+        &self.0.cert
+    }
+
+    /// Returns the chain that was last loaded from the file.
+    pub fn installed(&self) -> Vec<CertificateFacts> {
+        self.0.installed().clone()
+    }
+
+    /// Presents `chain`, which is for the same key, unless the file no longer has `installed`.
+    pub fn present(&self, installed: &[CertificateFacts], chain: &[CertificateFacts]) {
+        let (loaded, current) = (self.0.installed(), self.0.current.load_full());
+        let chain = Vec::from_iter(chain.iter().map(|one| one.der.clone()));
+        if !installed.is_empty() && loaded.as_slice() == installed && current.cert != chain {
+            self.0.current.store(Arc::new(CertifiedKey::new(chain, Arc::clone(&current.key))));
+        }
+    }
+}
+
+/// Returns nothing if any certificate cannot be parsed. Such a chain is never renewed.
+fn facts_of(loaded: &CertifiedKey) -> Vec<CertificateFacts> {
+    let facts: Option<Vec<_>> =
+        loaded.cert.iter().map(|der| CertificateFacts::parse(der)).collect();
+    facts.unwrap_or_default()
 }
 
 /// The certificate and key files, and the last valid pair loaded from them.
@@ -151,10 +179,25 @@ struct CertificateFiles {
     cert: PathBuf,
     key: PathBuf,
     provider: Arc<CryptoProvider>,
+    /// Whoever changes `current` holds this lock.
+    installed: Mutex<Vec<CertificateFacts>>,
     current: ArcSwap<CertifiedKey>,
 }
 
 impl CertificateFiles {
+    fn installed(&self) -> MutexGuard<'_, Vec<CertificateFacts>> {
+        self.installed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A file that was only written again must not displace its renewal.
+    fn install(&self, loaded: CertifiedKey) {
+        let (mut installed, new) = (self.installed(), facts_of(&loaded));
+        if new.is_empty() || new != *installed {
+            *installed = new;
+            self.current.store(Arc::new(loaded));
+        }
+    }
+
     /// Sets the expiry metric from the certificate in use, which differs from the file after a
     /// failed reload.
     fn update_expiry_metric(&self) {
@@ -224,7 +267,7 @@ impl Watcher {
         self.last_metadata = stamp;
         match load_certified_key(&files.cert, &files.key, &files.provider) {
             Ok(loaded) => {
-                files.current.store(Arc::new(loaded));
+                files.install(loaded);
                 self.failure = None;
                 tracing::info!(certificate = %files.cert.display(), "TLS certificate replaced");
             }
@@ -294,188 +337,4 @@ pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io;
-
-    use rustls::pki_types::ServerName;
-    use rustls::{ClientConfig, NamedGroup, ProtocolVersion, RootCertStore};
-    use tokio_rustls::{TlsAcceptor, TlsConnector};
-
-    struct CertAndKey {
-        cert_pem: String,
-        key_pem: String,
-        cert: CertificateDer<'static>,
-    }
-
-    fn new_cert_and_key() -> CertAndKey {
-        let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
-        CertAndKey {
-            cert_pem: made.cert.pem(),
-            key_pem: made.signing_key.serialize_pem(),
-            cert: made.cert.der().clone(),
-        }
-    }
-
-    struct CertDir(tempfile::TempDir);
-
-    impl CertDir {
-        fn new(pair: &CertAndKey) -> Self {
-            let folder = Self(tempfile::tempdir().unwrap());
-            fs::write(folder.cert_path(), &pair.cert_pem).unwrap();
-            fs::write(folder.key_path(), &pair.key_pem).unwrap();
-            folder
-        }
-        fn cert_path(&self) -> PathBuf {
-            self.0.path().join("tls.crt")
-        }
-        fn key_path(&self) -> PathBuf {
-            self.0.path().join("tls.key")
-        }
-        fn load(&self) -> Result<TlsIdentity, TlsError> {
-            TlsIdentity::load(&self.cert_path(), &self.key_path(), &[])
-        }
-    }
-
-    /// Performs an in-memory TLS handshake, as a client that trusts only `trusted`.
-    async fn connect(
-        identity: &TlsIdentity,
-        trusted: &CertAndKey,
-        versions: &[&'static SupportedProtocolVersion],
-    ) -> io::Result<Negotiated> {
-        connect_with(aws_lc_rs::default_provider(), identity, trusted, versions).await
-    }
-
-    /// The version, the key exchange and the protocol.
-    type Negotiated = (Option<ProtocolVersion>, Option<NamedGroup>, Option<Vec<u8>>);
-
-    async fn connect_with(
-        client: CryptoProvider,
-        identity: &TlsIdentity,
-        trusted: &CertAndKey,
-        versions: &[&'static SupportedProtocolVersion],
-    ) -> io::Result<Negotiated> {
-        let mut roots = RootCertStore::empty();
-        roots.add(trusted.cert.clone()).unwrap();
-        let mut config = ClientConfig::builder_with_provider(Arc::new(client))
-            .with_protocol_versions(versions)
-            .unwrap()
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        let (client_end, server_end) = tokio::io::duplex(64 * 1024);
-        let acceptor = TlsAcceptor::from(identity.server_config());
-        let name = ServerName::try_from("localhost").unwrap();
-        let connector = TlsConnector::from(Arc::new(config));
-        let (client, _server) =
-            tokio::join!(connector.connect(name, client_end), acceptor.accept(server_end));
-        let client = client?;
-        let session = client.get_ref().1;
-        Ok((
-            session.protocol_version(),
-            session.negotiated_key_exchange_group().map(|group| group.name()),
-            session.alpn_protocol().map(<[u8]>::to_vec),
-        ))
-    }
-
-    #[tokio::test]
-    async fn serves_tls12_and_tls13_and_prefers_the_hybrid_key_exchange() {
-        let pair = new_cert_and_key();
-        let identity = CertDir::new(&pair).load().unwrap();
-        let (version, group, alpn) = connect(&identity, &pair, &[&version::TLS13]).await.unwrap();
-        assert_eq!(version, Some(ProtocolVersion::TLSv1_3));
-        assert_eq!(group, Some(NamedGroup::X25519MLKEM768));
-        assert_eq!(alpn.as_deref(), Some(&b"h2"[..]));
-        let (version, _, _) = connect(&identity, &pair, &[&version::TLS12]).await.unwrap();
-        assert_eq!(version, Some(ProtocolVersion::TLSv1_2));
-    }
-
-    #[tokio::test]
-    async fn client_without_the_hybrid_gets_p384_or_else_its_own_curve() {
-        use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519};
-
-        let pair = new_cert_and_key();
-        let identity = CertDir::new(&pair).load().unwrap();
-        for (kx_groups, expected) in [
-            (vec![X25519, SECP256R1, SECP384R1], NamedGroup::secp384r1),
-            (vec![X25519], NamedGroup::X25519),
-            (vec![SECP256R1], NamedGroup::secp256r1),
-        ] {
-            let client = CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() };
-            let connected = connect_with(client, &identity, &pair, &[&version::TLS13]).await;
-            assert_eq!(connected.unwrap().1, Some(expected));
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn new_certificate_is_served_only_once_its_key_matches() {
-        let (old, new) = (new_cert_and_key(), new_cert_and_key());
-        let folder = CertDir::new(&old);
-        let identity = folder.load().unwrap();
-        let watching = tokio::spawn(identity.watch());
-        let tls13: &[_] = &[&version::TLS13];
-
-        fs::write(folder.cert_path(), &new.cert_pem).unwrap();
-        tokio::time::sleep(WATCH_INTERVAL * 3).await;
-        connect(&identity, &old, tls13).await.expect("a lone certificate changes nothing");
-
-        // Replace the key as orchestrators do: rename the new file over the old one.
-        let next = folder.key_path().with_extension("next");
-        fs::write(&next, &new.key_pem).unwrap();
-        fs::rename(&next, folder.key_path()).unwrap();
-        tokio::time::sleep(WATCH_INTERVAL * 3).await;
-        connect(&identity, &new, tls13).await.expect("the new pair is in use");
-        connect(&identity, &old, tls13).await.expect_err("the old certificate is gone");
-
-        fs::remove_file(folder.cert_path()).unwrap();
-        tokio::time::sleep(WATCH_INTERVAL * 3).await;
-        connect(&identity, &new, tls13).await.expect("a missing file changes nothing");
-        watching.abort();
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
-        let (old, new) = (new_cert_and_key(), new_cert_and_key());
-        let folder = CertDir::new(&old);
-        let identity = folder.load().unwrap();
-        let watching = tokio::spawn(identity.watch());
-        fs::write(folder.cert_path(), &new.cert_pem).unwrap();
-        tokio::time::sleep(WATCH_INTERVAL * 3).await;
-
-        let before = CertAndKeyMetadata::read(&folder.cert_path(), &folder.key_path());
-        let modified = fs::metadata(folder.key_path()).unwrap().modified().unwrap();
-        fs::write(folder.key_path(), &new.key_pem).unwrap();
-        fs::File::options()
-            .append(true)
-            .open(folder.key_path())
-            .unwrap()
-            .set_modified(modified)
-            .unwrap();
-        assert_eq!(CertAndKeyMetadata::read(&folder.cert_path(), &folder.key_path()), before);
-        tokio::time::sleep(WATCH_INTERVAL * 3).await;
-        connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
-        watching.abort();
-    }
-
-    #[test]
-    fn invalid_certificate_or_key_files_are_rejected() {
-        let (one, two) = (new_cert_and_key(), new_cert_and_key());
-        let folder = CertDir::new(&one);
-        let failure = || folder.load().map(drop).unwrap_err();
-
-        fs::write(folder.key_path(), &two.key_pem).unwrap();
-        assert!(matches!(failure(), TlsError::KeyMismatch { .. }));
-        fs::write(folder.key_path(), "").unwrap();
-        assert!(matches!(failure(), TlsError::InvalidKey { .. }));
-        fs::remove_file(folder.key_path()).unwrap();
-        assert!(matches!(failure(), TlsError::Read { .. }));
-        fs::write(folder.cert_path(), "not PEM").unwrap();
-        assert!(matches!(failure(), TlsError::NoCertificate { .. }));
-        fs::write(
-            folder.cert_path(),
-            "-----BEGIN CERTIFICATE-----\n*\n-----END CERTIFICATE-----\n",
-        )
-        .unwrap();
-        assert!(matches!(failure(), TlsError::InvalidCertificate { .. }));
-    }
-}
+mod tests;

@@ -7,6 +7,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::time::ASN1Time;
 
+use crate::certificate_facts::KIT_OPERATOR_CA;
 use crate::tls_files::read_pem;
 
 const MIN_NOTICE_MS: u64 = 7 * UnixMillis::DAY_MS;
@@ -16,7 +17,7 @@ const MAX_NOTICE_MS: u64 = 30 * UnixMillis::DAY_MS;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Validity {
     pub expires: UnixMillis,
-    begins: UnixMillis,
+    pub begins: UnixMillis,
     pub file: PathBuf,
     pub subject: String,
     /// False for the certificate of the node itself.
@@ -59,10 +60,13 @@ pub fn of_ca_file(file: &Path) -> Vec<Validity> {
 }
 
 /// Leaves out a certificate if the file also has its renewal: a later one with the same subject.
+/// A later CA for operators from a recovery kit counts too, because it is the successor.
 fn of_cas(file: &Path, cas: &[CertificateDer<'_>]) -> Vec<Validity> {
     let all: Vec<_> = cas.iter().filter_map(|ca| Validity::parse(file, ca)).collect();
+    let is_from_kit = |ca: &Validity| ca.subject.contains(KIT_OPERATOR_CA);
     let is_renewed = |ca: &Validity| {
-        all.iter().any(|other| other.subject == ca.subject && other.expires > ca.expires)
+        let mut later = all.iter().filter(|other| other.expires > ca.expires);
+        later.any(|other| other.subject == ca.subject || (is_from_kit(other) && is_from_kit(ca)))
     };
     let current = all.iter().filter(|ca| !is_renewed(ca));
     current.map(|ca| Validity { is_ca: true, ..ca.clone() }).collect()

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::admin_listeners::AdminListeners;
 use crate::audit::open_audit;
 use crate::damaged_database::DamagedDatabase;
+use crate::renewals::Renewals;
 use crate::serve::{self, RunningRegions};
 use crate::setup::{load_kmip_tls, load_operator_tls, load_tls};
 use crate::signals::{ShutdownSignals, reopen_on_sighup};
@@ -95,9 +96,12 @@ async fn run_node(
     drop(bind_kmip_listener(config, load_kmip_tls(config)?).await?);
     let kmip_tls = load_kmip_tls(config)?;
     let of_kmip = kmip_tls.as_ref().and_then(TlsIdentity::served_chain);
+    let served = Vec::from_iter(listeners.filter_map(Listener::served_chain).chain(of_kmip));
+    let renewals = Renewals::new(config, &served, operators.as_ref());
     let certificates = NodeCertificates {
-        served: listeners.filter_map(Listener::served_chain).chain(of_kmip).collect(),
+        served,
         trusted: config.trusted_cas(),
+        renewal: Some(renewals.of_node.clone()),
     };
     let readiness = Arc::new(
         Readiness::starting()
@@ -151,6 +155,7 @@ async fn run_node(
     let (started, admin) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
     let StartedNode { region, peer_listener_task: peers, region_listener } = started;
+    let _renewals = renewals.spawn(&region);
     let regions = vec![region.clone()];
     let kmip = match bind_kmip_listener(config, kmip_tls).await {
         Ok(listener) => listener,

@@ -38,7 +38,7 @@ pub fn load_operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
     let Some(admin) = &config.admin else { return Ok(None) };
     let (certificate, key) = &admin.tls;
     let callers = &config.client_cas;
-    let loaded = OperatorTls::load((certificate, key), &admin.client_ca, callers);
+    let loaded = OperatorTls::load((certificate, key), &admin.client_ca, callers, &config.data_dir);
     Ok(Some(loaded.context("set up the listener for operators")?))
 }
 

@@ -2,6 +2,7 @@
 
 use keystead_audit::Parameters;
 use keystead_state::proto::SealedRootRecord;
+use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::command::Operation;
 use keystead_types::{Incarnation, KeyId, NodeId, UnixMillis, lower_hex};
 
@@ -12,6 +13,12 @@ pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
         Operation::RaiseVersion(_) => "RaiseClusterVersion",
         Operation::RotateDomainKey(_) => "RotateDomainKey",
         Operation::AdvanceAuthority(_) => "AdvanceAuthorityRotation",
+        Operation::ChangeRenewal(op) => match op.change.as_ref()? {
+            Change::AddNodeIssuer(_) => "AddNodeIssuer",
+            Change::CreateOperatorIssuer(_) => "EnsureOperatorIssuer",
+            Change::SetOperatorRenewal(true) => "EnableOperatorRenewal",
+            _ => return None,
+        },
         Operation::UseJoinToken(_) => "UseJoinToken",
         Operation::SetStrictArchive(_) => "SetStrictArchive",
         Operation::ChangeSeals(_) => "AddSeal",
@@ -53,6 +60,15 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
         Operation::SetStrictArchive(op) => details
             .text_if_any("nodeId", &NodeId(op.node_id).to_string())
             .enum_name("strict", if op.strict { "on" } else { "off" }),
+        Operation::ChangeRenewal(op) => match op.change.as_ref()? {
+            Change::AddNodeIssuer(new) => {
+                details.text_if_any("ca", &new.root).text_list("names", &new.names)
+            }
+            Change::RenewOperator(new) => details
+                .text_if_any("fingerprint", &lower_hex(&new.digest))
+                .text_if_any("expires", &UnixMillis(new.operator.as_ref()?.expires_ms).to_string()),
+            _ => return None,
+        },
         Operation::CancelApproval(op) => details.text_if_any("request", &lower_hex(&op.id)),
         Operation::AcknowledgeGap(op) => details.text_list("gaps", &op.descriptions),
         Operation::AdvanceAuthority(op) => details.count("step", op.step),

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use keystead_access::resource::key_arn;
 use keystead_admin_api::proto::{Expiry, ExpiryKind};
+use keystead_lifecycle::renewal::NodeRenewal;
 use keystead_net::tls::ServedChain;
 use keystead_net::validity::Validity;
 use keystead_region::clock;
@@ -19,6 +21,8 @@ pub struct NodeCertificates {
     pub served: Vec<ServedChain>,
     /// The CAs as they were at the node's start.
     pub trusted: Vec<Validity>,
+    /// A development node has none.
+    pub renewal: Option<Arc<NodeRenewal>>,
 }
 
 impl NodeCertificates {

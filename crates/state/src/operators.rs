@@ -1,12 +1,16 @@
 //! What limits operators: exclusions, and dual control with the requests that wait for shares.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use keystead_crypto::seal::shares::ShareScheme;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_types::UnixMillis;
 
-use crate::proto::{ApprovalRequest, ExcludedOperator, OperatorsRecord};
+use crate::proto::change_renewal::Change;
+use crate::proto::{
+    ApprovalRequest, ChangeRenewal, ExcludedOperator, OperatorExpiry, OperatorsRecord,
+    RenewalRecord,
+};
 
 #[derive(Debug, Clone, Default)]
 pub struct Operators {
@@ -31,6 +35,12 @@ impl Operators {
         self.excluded().iter().any(|one| one.name.eq_ignore_ascii_case(name))
     }
 
+    /// Returns what the cluster needs to renew the certificates of operators and nodes.
+    pub fn renewal(&self) -> &RenewalRecord {
+        static NONE: LazyLock<RenewalRecord> = LazyLock::new(RenewalRecord::default);
+        self.record.renewal.as_ref().unwrap_or(LazyLock::force(&NONE))
+    }
+
     pub fn dual_control_since(&self) -> Option<UnixMillis> {
         self.record.dual_control_since_ms.map(UnixMillis)
     }
@@ -47,6 +57,20 @@ impl Operators {
     /// Whether dual control lets the join token with this id work.
     pub fn allows_token(&self, id: &[u8]) -> bool {
         !self.has_dual_control() || self.record.approved_tokens.iter().any(|token| token.id == id)
+    }
+}
+
+impl RenewalRecord {
+    /// Whether this operator is known to have a certificate that lasts at least as long.
+    pub fn knows_expiry(&self, new: &OperatorExpiry) -> bool {
+        self.expiries.iter().any(|old| old.name == new.name && old.expires_ms >= new.expires_ms)
+    }
+}
+
+impl ChangeRenewal {
+    /// Returns the new setting if this turns the renewal of operators on or off.
+    pub(crate) fn switch(&self) -> Option<bool> {
+        if let Some(Change::SetOperatorRenewal(on)) = self.change { Some(on) } else { None }
     }
 }
 

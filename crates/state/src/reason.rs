@@ -150,6 +150,10 @@ fn message(reason: Reason) -> &'static str {
         Reason::KmipClientExists => "the certificate is enrolled already",
         Reason::KmipClientNotFound => "the certificate is not enrolled",
         Reason::KmipClientLimit => "an account cannot enrol more than 5,000 certificates",
+        Reason::RenewalRefused => {
+            "renewal is not on, its issuer was just replaced, the operator is excluded, or the \
+             certificate has expired by the cluster's time"
+        }
         Reason::OperatorNotExcluded => "this operator is not excluded",
         Reason::ExclusionLimit => "1,000 operators are excluded; readmit some, or replace their CA",
     }

@@ -20,6 +20,7 @@ pub mod token;
 
 pub use crate::join_credential::JoinCredential;
 pub use address_faults::AddressFaults;
+pub(crate) use ca::P256PublicKey;
 pub use ca::{CaError, ClusterCa};
 pub(crate) use ca_rotation::advance_ca_rotation;
 pub use ca_rotation::{ca_rotation_progress, generate_next_ca, start_ca_rotation};
@@ -29,7 +30,7 @@ pub use discovery::{
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
 pub use healing_records::enable_healing;
-pub(crate) use identity::IDENTITY_DIR;
+pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem, write_atomically};
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
 pub use identity::{ensure_ca, read_member_claim};
 pub use join_handler::{MemberJoinHandler, issue_admission};

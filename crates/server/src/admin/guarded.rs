@@ -30,6 +30,7 @@ pub(super) enum Guarded<'a> {
     RootAccessKey { account: AccountId, replaced: Option<&'a str> },
     JoinToken { valid_ms: u64, expires: UnixMillis, sealed_node: Option<NodeId> },
     NodeCertificate,
+    OperatorRenewal,
     Backup,
     CreateAccount(&'a str),
     ServiceKey(&'a str),
@@ -81,6 +82,13 @@ impl Guarded<'_> {
                 "Give the requesting operator the certificate of a new member.".into(),
                 "A member can change all data, and receives each later root key.".into(),
             ],
+            Self::OperatorRenewal => {
+                let excluded = view.operators().excluded().iter().map(|one| &one.name);
+                vec![
+                    "Renew the certificate of each operator who uses it, until its CA ends.".into(),
+                    format!("Only these operators are excluded: {:?}.", Vec::from_iter(excluded)),
+                ]
+            }
             Self::Backup => vec![
                 "Give the requesting operator a backup.".into(),
                 "With a passphrase or a seal file, a backup reveals all keys.".into(),

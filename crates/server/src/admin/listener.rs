@@ -7,7 +7,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use http::Request;
 use keystead_audit::{AuditTrail, Operator};
+use keystead_lifecycle::renewal::{OperatorTrust, expiry_of};
 use keystead_net::body::RequestBody;
+use keystead_net::certificate_facts::CertificateFacts;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service, TlsSession};
 use tonic::Status;
 use tonic::service::Routes;
@@ -15,6 +17,7 @@ use tower::ServiceExt;
 
 use super::CALL_TIMEOUT;
 use super::operator_tls::{OperatorTls, identify};
+use super::renewal::PresentedCertificate;
 use super::rights::Role;
 use super::service::AdminService;
 use crate::readiness::Readiness;
@@ -22,11 +25,16 @@ use crate::readiness::Readiness;
 /// The maximum number of concurrent connections. There are few operators.
 const MAX_CONNECTIONS: usize = 64;
 
-pub struct AdminListener(Listener);
+pub struct AdminListener(Listener, Arc<OperatorTrust>);
 
 impl AdminListener {
     pub async fn bind(address: SocketAddr, tls: OperatorTls) -> Result<Self, ListenerError> {
-        Listener::bind_trusted(address, Some(tls.into_identity()), MAX_CONNECTIONS).await.map(Self)
+        let OperatorTls { identity, trust } = tls;
+        Ok(Self(Listener::bind_trusted(address, Some(identity), MAX_CONNECTIONS).await?, trust))
+    }
+
+    pub fn trust(&self) -> Arc<OperatorTrust> {
+        self.1.clone()
     }
 
     /// Returns the bound address, with the actual port.
@@ -50,7 +58,10 @@ impl AdminListener {
         Box::pin(async move {
             let service = Arc::new(AdminService::new(served, audit));
             let routes = super::routes(service.clone());
-            self.0.serve(Arc::new(RemoteAdminService { service, routes }), stop, grace).await;
+            let Self(listener, trust) = self;
+            listener
+                .serve(Arc::new(RemoteAdminService { service, routes, trust }), stop, grace)
+                .await;
         })
     }
 }
@@ -59,11 +70,12 @@ impl AdminListener {
 struct RemoteAdminService {
     service: Arc<AdminService>,
     routes: Routes,
+    trust: Arc<OperatorTrust>,
 }
 
 impl Service for RemoteAdminService {
     /// `None` cannot occur after a successful handshake. A call without an operator is rejected.
-    type ConnectionInfo = Option<(Operator, Role)>;
+    type ConnectionInfo = Option<(Operator, Role, Option<Arc<PresentedCertificate>>)>;
 
     fn connection_info(
         &self,
@@ -72,7 +84,12 @@ impl Service for RemoteAdminService {
     ) -> Self::ConnectionInfo {
         let certificate = session?.connection.peer_certificates()?.first()?;
         let (name, role) = identify(certificate)?;
-        Some((Operator::Remote { name: name.into(), address: peer }, role))
+        let presented = CertificateFacts::parse(certificate).map(|certificate| {
+            let holder = expiry_of(&name, role == Role::Reader, &certificate);
+            self.trust.note(holder.clone());
+            Arc::new(PresentedCertificate { certificate, holder, trust: self.trust.clone() })
+        });
+        Some((Operator::Remote { name: name.into(), address: peer }, role, presented))
     }
 
     fn answer(
@@ -81,13 +98,20 @@ impl Service for RemoteAdminService {
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
         Box::pin(async move {
-            if let Some((operator, role)) = caller {
+            if let Some((operator, role, presented)) = caller {
+                if presented.as_ref().is_some_and(|presented| presented.has_lost_its_issuer()) {
+                    return Status::unauthenticated("This certificate is no longer valid.")
+                        .into_http();
+                }
                 let path = request.uri().path().to_owned();
                 if let Err(refusal) = self.service.admit(&operator, role, &path).await {
                     return refusal.into_http();
                 }
                 request.extensions_mut().insert(operator);
                 request.extensions_mut().insert(role);
+                if let Some(presented) = presented {
+                    request.extensions_mut().insert(presented);
+                }
             }
             let answering = self.routes.clone().oneshot(request);
             match tokio::time::timeout(CALL_TIMEOUT, answering).await {

@@ -26,6 +26,7 @@ mod operator_tls;
 mod operators;
 mod production;
 mod regions;
+mod renewal;
 mod repair;
 mod rights;
 mod root_of_trust;

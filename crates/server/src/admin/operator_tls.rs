@@ -5,9 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use keystead_admin_api::READER_URI;
+use keystead_lifecycle::renewal::OperatorTrust;
+use keystead_net::certificate_facts::CertificateFacts;
 use keystead_net::client_certificate::{ClientCaConfig, read_ca_certificates};
 use keystead_net::tls::{self, TlsIdentity};
 use keystead_net::tls_error::TlsError;
+use keystead_types::UnixMillis;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -25,7 +28,10 @@ const MAX_NAME_BYTES: usize = 255;
 /// The TLS configuration of the admin listener. It accepts only TLS 1.3, and requires a client
 /// certificate from the operators' CA that names one operator.
 #[derive(Debug)]
-pub struct OperatorTls(TlsIdentity);
+pub struct OperatorTls {
+    pub(super) identity: TlsIdentity,
+    pub(super) trust: Arc<OperatorTrust>,
+}
 
 impl OperatorTls {
     /// Loads the node's certificate chain and key, and the operators' CA certificates, from PEM
@@ -38,6 +44,7 @@ impl OperatorTls {
         (certificate, key): (&Path, &Path),
         authority: &Path,
         callers: &[ClientCaConfig],
+        data_dir: &Path,
     ) -> Result<Self, TlsError> {
         let roots = read_ca_certificates(authority)?;
         for ClientCaConfig { file, .. } in callers {
@@ -55,13 +62,10 @@ impl OperatorTls {
             path: authority.to_owned(),
             cause: cause.to_string(),
         })?;
-        let verifier = Arc::new(OperatorVerifier(trusted));
+        let trust = Arc::new(OperatorTrust::load(authority, data_dir));
+        let verifier = Arc::new(OperatorVerifier(trusted, trust.clone()));
         TlsIdentity::load_with_verifier((certificate, key), verifier, &[&version::TLS13], &[b"h2"])
-            .map(Self)
-    }
-
-    pub(super) fn into_identity(self) -> TlsIdentity {
-        self.0
+            .map(|identity| Self { identity, trust })
     }
 }
 
@@ -115,9 +119,10 @@ fn is_valid_operator_name(name: &str) -> bool {
         && !name.starts_with("arn:")
 }
 
-/// Accepts certificates that the operators' CA signed and that contain a valid operator name.
+/// Accepts certificates that the operators' CA signed or that the cluster has renewed, if they
+/// contain a valid operator name.
 #[derive(Debug)]
-struct OperatorVerifier(Arc<dyn ClientCertVerifier>);
+struct OperatorVerifier(Arc<dyn ClientCertVerifier>, Arc<OperatorTrust>);
 
 impl ClientCertVerifier for OperatorVerifier {
     fn client_auth_mandatory(&self) -> bool {
@@ -134,7 +139,13 @@ impl ClientCertVerifier for OperatorVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.0.verify_client_cert(end_entity, intermediates, now)?;
+        let verified =
+            self.0.verify_client_cert(end_entity, intermediates, now).or_else(|error| {
+                let now = UnixMillis(now.as_secs().saturating_mul(1000));
+                let is_renewed = CertificateFacts::parse(end_entity)
+                    .is_some_and(|own| self.1.accepts(&own, now));
+                if is_renewed { Ok(ClientCertVerified::assertion()) } else { Err(error) }
+            })?;
         match identify(end_entity) {
             Some(_) => Ok(verified),
             None => Err(CertificateError::ApplicationVerificationFailure.into()),
@@ -238,7 +249,7 @@ mod tests {
         let load = |of: &Path| {
             let (file, accounts, workloads) = (callers.clone(), Vec::new(), Vec::new());
             let authority = ClientCaConfig { file, accounts, workloads };
-            OperatorTls::load((&cert, &key), of, &[authority]).map(drop)
+            OperatorTls::load((&cert, &key), of, &[authority], folder.path()).map(drop)
         };
         load(&operators).unwrap();
         assert!(matches!(load(&callers), Err(TlsError::SharedCa { .. })));

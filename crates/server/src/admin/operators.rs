@@ -25,6 +25,8 @@ forward_to_handlers! {
     impl Operators;
     fn list_excluded_operators(proto::ListExcludedOperatorsRequest) -> proto::ListExcludedOperatorsResponse;
     fn set_operator_excluded(proto::SetOperatorExcludedRequest) -> proto::SetOperatorExcludedResponse;
+    fn renew_certificate(proto::RenewCertificateRequest) -> proto::RenewCertificateResponse;
+    fn set_operator_renewal(proto::SetOperatorRenewalRequest) -> proto::SetOperatorRenewalResponse;
     fn dual_control_status(proto::DualControlStatusRequest) -> proto::DualControlStatusResponse;
     fn set_dual_control(proto::SetDualControlRequest) -> proto::SetDualControlResponse;
     fn approve(proto::ApproveRequest) -> proto::ApproveResponse;

@@ -90,6 +90,9 @@ const CALLS: &[(&str, Access)] = &[
     ("RootOfTrust/ChooseHistory", Change),
     ("Operators/ListExcludedOperators", Read),
     ("Operators/SetOperatorExcluded", Change),
+    // It gives the caller only what the caller has, for longer.
+    ("Operators/RenewCertificate", Read),
+    ("Operators/SetOperatorRenewal", Change),
     ("Operators/DualControlStatus", Read),
     ("Operators/SetDualControl", Change),
     ("Operators/Approve", Change),

@@ -2,7 +2,7 @@
 
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
-use super::{OpResult, done, trails};
+use super::{OpResult, done, renewal, trails};
 use crate::cluster_versions::{COPY_PROOFS_VERSION, FIRST_VERSION, TRAILS_VERSION};
 use crate::model::{AccessKey, Account, ClockLeaps, Cluster, StoredCa};
 use crate::proto::{self, Reason};
@@ -98,6 +98,7 @@ pub(super) fn start_ca_rotation(
         let step = authority.ca_rotation_step + 1;
         next.put_ca(StoredCa { ca_rotation_step: step, next: new, ..authority.clone() });
     }
+    renewal::retire_operator_issuer(next);
     Ok(done())
 }
 

@@ -44,6 +44,7 @@ pub(super) fn record_change(next: &mut Transition<'_>, command: &Command, operat
 /// commits such commands before it finds out, and they must not look like a history of its own.
 fn is_upkeep(command: &Command, operation: &Operation) -> bool {
     is_bookkeeping(command, operation)
+        || matches!(operation, Operation::ChangeRenewal(op) if op.switch().is_none())
         || matches!(
             operation,
             Operation::Tick(_)

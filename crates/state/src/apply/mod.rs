@@ -22,6 +22,7 @@ mod mounts;
 mod operators;
 mod policies;
 mod regions;
+mod renewal;
 mod request_results;
 mod root_of_trust;
 mod rotation;
@@ -203,6 +204,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::Approve(op) => operators::approve(next, op),
         Operation::UseApproval(op) => operators::use_approval(next, op),
         Operation::CancelApproval(op) => operators::cancel_approval(next, op),
+        Operation::ChangeRenewal(op) => renewal::change(next, op),
         Operation::CreateToken(op) => tokens::create(next, op),
         Operation::RenewToken(op) => tokens::renew(next, op),
         Operation::RevokeToken(op) => tokens::revoke(next, op),

@@ -36,6 +36,7 @@ pub(super) fn check_approval(
         | Operation::RotateRoot(_)
         | Operation::CreateAccount(_)
         | Operation::AddRegionPeer(_) => true,
+        Operation::ChangeRenewal(op) => op.switch() == Some(true),
         Operation::UseJoinToken(op) => {
             !op.token.as_ref().is_some_and(|token| operators.allows_token(&token.id))
         }
@@ -115,6 +116,7 @@ pub(super) fn set_dual_control(next: &mut Transition<'_>, op: &proto::SetDualCon
     next.put_operators(OperatorsRecord {
         excluded: next.view.operators.excluded().to_vec(),
         dual_control_since_ms: op.on.then_some(next.view.clock.0),
+        renewal: next.view.operators.record.renewal.clone(),
         ..OperatorsRecord::default()
     });
     Ok(done())

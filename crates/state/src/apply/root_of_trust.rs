@@ -4,7 +4,7 @@ use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
-use super::{OpResult, audit, done, iam, operators, parse_key_id, trails};
+use super::{OpResult, audit, done, iam, operators, parse_key_id, renewal, trails};
 use crate::cluster_versions::{ATOMIC_REWRAP_VERSION, TRAILS_VERSION};
 use crate::model::{Cluster, DomainKey, Key, WrappedRootKey};
 use crate::proto::{self, Reason};
@@ -104,6 +104,7 @@ pub(super) fn begin_incarnation(
     next.put_cluster(Cluster { incarnation, wrapped_root_keys: sealed_roots, ..cluster });
     iam::sessions::revoke_all(next);
     operators::end_requests(next);
+    renewal::pause(next);
     if next.view.cluster_version() >= TRAILS_VERSION {
         trails::end_incarnation(next, op);
     }

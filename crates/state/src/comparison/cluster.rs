@@ -101,8 +101,14 @@ impl Comparison<'_> {
     }
 
     pub(super) fn operators(&mut self) {
-        let OperatorsRecord { excluded, dual_control_since_ms, requests: _, approved_tokens: _ } =
-            &*self.theirs.operators.record;
+        // A new incarnation pauses renewal and retires its issuer, so no right returns through it.
+        let OperatorsRecord {
+            excluded,
+            dual_control_since_ms,
+            requests: _,
+            approved_tokens: _,
+            renewal: _,
+        } = &*self.theirs.operators.record;
         let ours = &self.ours.operators;
         for operator in excluded.iter().filter(|one| !ours.is_excluded(&one.name)) {
             self.revoked("operator", RecordId::Operator(operator.name.clone()), "excluded");

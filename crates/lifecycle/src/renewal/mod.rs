@@ -1,0 +1,23 @@
+//! Renews the certificates that come from a recovery kit: those of nodes, and those of operators.
+//!
+//! ```text
+//! the kit's CA for nodes ─► an issuer for one machine's names ─► the state ─► the node renews
+//! the kit's CA for operators ─► a certificate, when it is used ─► one from the cluster's issuer
+//! ```
+//!
+//! A renewal keeps the key and the names. It always commits a command, so it needs a majority and
+//! has an audit record. ADR 17 has the reasons.
+
+mod error;
+mod nodes;
+mod operators;
+mod rules;
+mod signing;
+#[cfg(test)]
+mod tests;
+
+pub use error::RenewalError;
+pub use nodes::{NodeRenewal, hand_over, served_file};
+pub use operators::{OperatorTrust, expiry_of, stems_from_kit};
+pub use rules::{is_copy, is_due, operation};
+pub use signing::{OPERATOR_ISSUER, SigningCa, to_pem};

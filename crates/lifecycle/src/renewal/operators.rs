@@ -1,0 +1,211 @@
+//! Renews the certificates of operators, and recognises the renewed ones.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+
+use keystead_crypto::digest::sha256;
+use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA};
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_state::proto::change_renewal::Change;
+use keystead_state::proto::{
+    OperatorExpiry, OperatorRenewal, RenewOperator, RenewalRecord, WrappedCa,
+};
+use keystead_types::UnixMillis;
+use prost::Message;
+
+use super::error::RenewalError;
+use super::rules::{Rounds, is_copy, is_due, may_propose, operation, save};
+use super::signing::{OPERATOR_ISSUER, SigningCa, key_id};
+
+/// A sealed node cannot read its state, so this file has the public part of the record.
+const COPY_FILE: &str = "renewed-operators";
+/// A program replaces certificates that are shorter than this, and no person needs a warning.
+const MIN_NOTED_LIFETIME_MS: u64 = 7 * UnixMillis::DAY_MS;
+const MAX_WAITING_NOTES: usize = 64;
+
+#[derive(Debug)]
+pub struct OperatorTrust {
+    /// Those CAs of `admin.client_ca` that come from a recovery kit.
+    kit_cas: Vec<CertificateFacts>,
+    copy_file: PathBuf,
+    copy_at_start: RenewalRecord,
+    region: OnceLock<Weak<RegionServer>>,
+    waiting_notes: Mutex<Vec<OperatorExpiry>>,
+}
+
+/// Whether an operator's certificate names the kit's CA or the cluster as its issuer.
+pub fn stems_from_kit(certificate: &CertificateFacts) -> bool {
+    [KIT_OPERATOR_CA, OPERATOR_ISSUER].into_iter().any(|name| certificate.issuer.starts_with(name))
+}
+
+/// Describes the certificate of the operator `name` for the state.
+pub fn expiry_of(name: &str, is_reader: bool, certificate: &CertificateFacts) -> OperatorExpiry {
+    OperatorExpiry {
+        name: name.to_ascii_lowercase(),
+        is_reader,
+        is_from_kit: stems_from_kit(certificate),
+        begins_ms: certificate.begins.0,
+        expires_ms: certificate.expires.0,
+    }
+}
+
+impl OperatorTrust {
+    pub fn load(ca_file: &Path, data_dir: &Path) -> Self {
+        let mut kit_cas = CertificateFacts::from_file(ca_file);
+        kit_cas.retain(|ca| ca.subject.starts_with(KIT_OPERATOR_CA));
+        let copy_file = data_dir.join(COPY_FILE);
+        // Without the copy, the node refuses renewed certificates until it has its state.
+        let copy = std::fs::read(&copy_file).unwrap_or_default();
+        Self {
+            kit_cas,
+            copy_file,
+            copy_at_start: RenewalRecord::decode(copy.as_slice()).unwrap_or_default(),
+            region: OnceLock::new(),
+            waiting_notes: Mutex::default(),
+        }
+    }
+
+    /// From now on, the state of `region` counts in place of the copy.
+    pub fn follow(&self, region: &Arc<RegionServer>) {
+        self.region.get_or_init(|| Arc::downgrade(region));
+    }
+
+    /// Whether the cluster has issued this certificate, and its original CA is still trusted.
+    pub fn accepts(&self, certificate: &CertificateFacts, now: UnixMillis) -> bool {
+        let view = match self.region.get().map(Weak::upgrade) {
+            Some(None) => return false,
+            region => region.flatten().map(|region| region.view()),
+        };
+        let record = view.as_ref().map_or(&self.copy_at_start, |view| view.operators().renewal());
+        // A member that is behind has no record of a new certificate, but knows its issuer.
+        let is_signed = |issuer: &WrappedCa| certificate.is_client_of(&issuer.certificate, now);
+        certificate.is_valid_at(now)
+            && self.kit_cas.iter().any(|ca| key_id(ca) == certificate.unit)
+            && (is_recorded(record, certificate) || record.operator_issuer.iter().any(is_signed))
+    }
+
+    /// Returns the kit's CA from which a certificate stems, if the certificate can be renewed now.
+    pub fn check_renewal(
+        &self,
+        view: &View,
+        certificate: &CertificateFacts,
+        now: UnixMillis,
+    ) -> Result<&CertificateFacts, RenewalError> {
+        let record = view.operators().renewal();
+        // The issuer's signature is not enough, or a forgery could outlast the issuer.
+        let is_renewed = certificate.is_valid_at(now) && is_recorded(record, certificate);
+        let origin = self.kit_cas.iter().find(|ca| {
+            (is_renewed && key_id(ca) == certificate.unit) || certificate.is_client_of(&ca.der, now)
+        });
+        let origin = origin.ok_or(RenewalError::Foreign)?;
+        match record.operator_renewal() {
+            _ if is_copy(view) => Err(RenewalError::Copy),
+            _ if certificate.expires >= origin.expires => Err(RenewalError::CaEnds),
+            OperatorRenewal::Off => Err(RenewalError::Off),
+            OperatorRenewal::Paused => Err(RenewalError::Paused),
+            OperatorRenewal::On if is_due(certificate, now) => Ok(origin),
+            OperatorRenewal::On => Err(RenewalError::NotDue),
+        }
+    }
+
+    /// Returns the new certificate once a majority has recorded it. `apply` checks the exclusions.
+    pub async fn renew(
+        &self,
+        region: &RegionServer,
+        holder: &OperatorExpiry,
+        old: &CertificateFacts,
+        now: UnixMillis,
+    ) -> Result<CertificateFacts, RenewalError> {
+        let view = region.view();
+        let origin = self.check_renewal(&view, old, now)?;
+        let issuer = view.operators().renewal().operator_issuer.as_ref();
+        let issuer = issuer.ok_or(RenewalError::NoIssuer)?;
+        let new = SigningCa::decrypt(region, issuer)?.renew_for_operator(old, origin, now)?;
+        let renewal = RenewOperator {
+            operator: Some(OperatorExpiry { expires_ms: new.expires.0, ..holder.clone() }),
+            digest: sha256(&new.der).to_vec(),
+            issuer_certificate: issuer.certificate.clone(),
+            previous_expires_ms: old.expires.0,
+        };
+        region.propose_system_checked(operation(Change::RenewOperator(renewal))).await?;
+        Ok(new)
+    }
+
+    /// Remembers a certificate that has connected, so that every member can warn of its end.
+    pub fn note(&self, expiry: OperatorExpiry) {
+        let mut waiting = self.waiting_notes();
+        let is_long = expiry.expires_ms.saturating_sub(expiry.begins_ms) >= MIN_NOTED_LIFETIME_MS;
+        if is_long && waiting.len() < MAX_WAITING_NOTES && !waiting.contains(&expiry) {
+            waiting.push(expiry);
+        }
+    }
+
+    /// Keeps the copy, the issuer and the operators' expiries up to date, for ever.
+    pub async fn run(&self, region: &RegionServer) {
+        let (mut rounds, mut saved) = (Rounds::default(), self.copy_at_start.clone());
+        loop {
+            let copied = self.update_copy(region, &mut saved).await;
+            let proposed = self.update_state(region).await;
+            rounds.end(copied.and(proposed)).await;
+        }
+    }
+
+    pub(super) async fn update_copy(
+        &self,
+        region: &RegionServer,
+        saved: &mut RenewalRecord,
+    ) -> Result<(), RenewalError> {
+        let view = region.view();
+        let record = view.operators().renewal();
+        let issuer = record.operator_issuer.clone();
+        let copy = RenewalRecord {
+            operator_issuer: issuer.map(|issuer| WrappedCa { sealed_key: Vec::new(), ..issuer }),
+            renewed: record.renewed.clone(),
+            ..RenewalRecord::default()
+        };
+        if view.is_initialised() && copy != *saved {
+            save(self.copy_file.clone(), copy.encode_to_vec()).await?;
+            *saved = copy;
+        }
+        Ok(())
+    }
+
+    async fn update_state(&self, region: &RegionServer) -> Result<(), RenewalError> {
+        let view = region.view();
+        if !may_propose(&view) || region.node().leader().is_none() {
+            return Ok(());
+        }
+        Self::ensure_issuer(region).await?;
+        let waiting = self.waiting_notes().clone();
+        for expiry in waiting {
+            let operators = view.operators();
+            if !operators.renewal().knows_expiry(&expiry) && !operators.is_excluded(&expiry.name) {
+                let note = operation(Change::NoteExpiry(expiry.clone()));
+                region.propose_system_checked(note).await?;
+            }
+            self.waiting_notes().retain(|other| *other != expiry);
+        }
+        Ok(())
+    }
+
+    /// Creates the issuer if renewal is on and has none. If several members do that, the first wins.
+    pub async fn ensure_issuer(region: &RegionServer) -> Result<(), RenewalError> {
+        let view = region.view();
+        let record = view.operators().renewal();
+        if record.operator_renewal() == OperatorRenewal::On && record.operator_issuer.is_none() {
+            let issuer = SigningCa::generate_for_operators()?.encrypt(region)?;
+            region.propose_system_checked(operation(Change::CreateOperatorIssuer(issuer))).await?;
+        }
+        Ok(())
+    }
+
+    fn waiting_notes(&self) -> MutexGuard<'_, Vec<OperatorExpiry>> {
+        self.waiting_notes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_recorded(record: &RenewalRecord, certificate: &CertificateFacts) -> bool {
+    let digest = sha256(&certificate.der);
+    record.renewed.iter().any(|one| one.digest == digest)
+}

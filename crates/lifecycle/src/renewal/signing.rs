@@ -1,0 +1,134 @@
+//! A CA with its private key, which signs the renewal of a certificate.
+
+use keystead_crypto::keyring::Purpose;
+use keystead_crypto::random;
+use keystead_net::certificate_facts::CertificateFacts;
+use keystead_region::region::RegionServer;
+use keystead_state::proto::WrappedCa;
+use keystead_types::{UnixMillis, lower_hex};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SanType, SerialNumber,
+};
+use rustls_pki_types::PrivatePkcs8KeyDer;
+use rustls_pki_types::pem::PemObject;
+use zeroize::Zeroizing;
+
+use super::error::RenewalError;
+use super::rules::LIFETIME_MS;
+use crate::cluster::{P256PublicKey, certificate_to_pem};
+
+/// The common name of the cluster's issuer for operators begins like this.
+pub const OPERATOR_ISSUER: &str = "Keystead operator issuer ";
+/// The associated data of an encrypted key. It must not be a valid access key id.
+const KEY_AAD: &[u8] = b"renewal issuer";
+/// Members tolerate this difference between their clocks, so their certificates must too.
+const CLOCK_SKEW_MS: u64 = UnixMillis::DAY_MS;
+
+pub struct SigningCa {
+    pub certificate: CertificateFacts,
+    key: Zeroizing<Vec<u8>>,
+}
+
+impl SigningCa {
+    /// Reads the first certificate and the private key of a PEM text.
+    pub fn from_pem(text: &[u8]) -> Result<Self, RenewalError> {
+        let certificate = CertificateFacts::from_pem(text).into_iter().next();
+        let key = PrivatePkcs8KeyDer::from_pem_slice(text).ok().map(Zeroizing::new);
+        let (certificate, key) = certificate.zip(key).ok_or(RenewalError::DamagedIssuer)?;
+        Ok(Self { certificate, key: key.secret_pkcs8_der().to_vec().into() })
+    }
+
+    /// This CA has no end of its own, so it does not depend on the clock that was read to make it.
+    pub(super) fn generate_for_operators() -> Result<Self, RenewalError> {
+        let name = format!("{OPERATOR_ISSUER}{}", lower_hex(&random::bytes::<4>()?));
+        let key = KeyPair::generate()?;
+        let certificate = facts_of(ca_parameters(&name).self_signed(&key)?.der())?;
+        Ok(Self { certificate, key: key.serialize_der().into() })
+    }
+
+    pub(super) fn encrypt(&self, region: &RegionServer) -> Result<WrappedCa, RenewalError> {
+        let sealed_key = region.keyring().encrypt_value(Purpose::Credential, KEY_AAD, &self.key)?;
+        Ok(WrappedCa { certificate: self.certificate.der.to_vec(), sealed_key })
+    }
+
+    pub(super) fn decrypt(region: &RegionServer, stored: &WrappedCa) -> Result<Self, RenewalError> {
+        let key = region.keyring().decrypt_value(Purpose::Credential, KEY_AAD, &stored.sealed_key);
+        let key = key.map_err(|_| RenewalError::DamagedIssuer)?;
+        Ok(Self { certificate: facts_of(&stored.certificate)?, key })
+    }
+
+    /// Returns the new certificate of a node, followed by that of this CA.
+    pub fn renew_for_node(
+        &self,
+        old: &CertificateFacts,
+        now: UnixMillis,
+    ) -> Result<Vec<CertificateFacts>, RenewalError> {
+        let mut new = parameters_like(old, ExtendedKeyUsagePurpose::ServerAuth)?;
+        new.not_before = UnixMillis(now.0.saturating_sub(CLOCK_SKEW_MS)).to_utc();
+        new.not_after = now.plus(LIFETIME_MS).min(self.certificate.expires).to_utc();
+        Ok(vec![self.sign(&new, old)?, self.certificate.clone()])
+    }
+
+    /// The new certificate names the kit's CA from which it stems, and ends with that CA.
+    pub(super) fn renew_for_operator(
+        &self,
+        old: &CertificateFacts,
+        origin: &CertificateFacts,
+        now: UnixMillis,
+    ) -> Result<CertificateFacts, RenewalError> {
+        let mut new = parameters_like(old, ExtendedKeyUsagePurpose::ClientAuth)?;
+        new.distinguished_name.push(DnType::OrganizationalUnitName, key_id(origin));
+        // If the clock is ahead now, the certificate must still work after its correction.
+        new.not_before = old.begins.to_utc();
+        new.not_after = now.plus(LIFETIME_MS).min(origin.expires).to_utc();
+        self.sign(&new, old)
+    }
+
+    fn sign(
+        &self,
+        new: &CertificateParams,
+        old: &CertificateFacts,
+    ) -> Result<CertificateFacts, RenewalError> {
+        let key = KeyPair::try_from(self.key.as_slice())?;
+        let issuer = Issuer::new(ca_parameters(&self.certificate.subject), key);
+        facts_of(new.signed_by(&P256PublicKey(&old.public_key), &issuer)?.der())
+    }
+}
+
+pub(super) fn key_id(ca: &CertificateFacts) -> String {
+    lower_hex(&keystead_crypto::digest::sha256(&ca.public_key))
+}
+
+pub fn to_pem(chain: &[CertificateFacts]) -> String {
+    chain.iter().map(|one| certificate_to_pem(&one.der)).collect()
+}
+
+fn facts_of(der: &[u8]) -> Result<CertificateFacts, RenewalError> {
+    CertificateFacts::parse(der).ok_or(RenewalError::DamagedIssuer)
+}
+
+pub(super) fn ca_parameters(name: &str) -> CertificateParams {
+    let mut parameters = CertificateParams::default();
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    parameters
+}
+
+fn parameters_like(
+    old: &CertificateFacts,
+    usage: ExtendedKeyUsagePurpose,
+) -> Result<CertificateParams, RenewalError> {
+    let mut new = CertificateParams::new(old.names.clone())?;
+    for uri in &old.uris {
+        new.subject_alt_names.push(SanType::URI(uri.as_str().try_into()?));
+    }
+    new.distinguished_name.push(DnType::CommonName, old.subject.as_str());
+    // The default number is derived from the key, which stays the same.
+    new.serial_number = Some(SerialNumber::from_slice(&random::bytes::<16>()?));
+    new.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    new.extended_key_usages = vec![usage];
+    new.use_authority_key_identifier_extension = true;
+    Ok(new)
+}
