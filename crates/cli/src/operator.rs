@@ -1,7 +1,8 @@
-//! `keystead operator`: excludes remote operators without replacing their CA.
+//! `keystead operator`: excludes remote operators without replacing their CA, and controls the
+//! renewal of their certificates.
 
 use anyhow::Result;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_types::UnixMillis;
@@ -20,6 +21,23 @@ pub enum OperatorCommand {
     Readmit(NameArguments),
     /// List the excluded operators.
     ListExcluded(ShowRegionArguments),
+    /// Renew the certificates in operators' profiles when they are used, or stop doing so.
+    Renewal(RenewalArguments),
+}
+
+#[derive(Args)]
+pub struct RenewalArguments {
+    #[command(flatten)]
+    region: RegionArguments,
+    /// After a restore, `on` also confirms that the list of excluded operators is complete.
+    #[arg(value_enum)]
+    setting: Setting,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Setting {
+    On,
+    Off,
 }
 
 #[derive(Args)]
@@ -34,6 +52,7 @@ pub async fn run(command: OperatorCommand) -> Result<()> {
     match command {
         OperatorCommand::Exclude(arguments) => set_excluded(arguments, true).await,
         OperatorCommand::Readmit(arguments) => set_excluded(arguments, false).await,
+        OperatorCommand::Renewal(arguments) => set_renewal(arguments).await,
         OperatorCommand::ListExcluded(ShowRegionArguments { region, output }) => {
             let request = proto::ListExcludedOperatorsRequest { region: region.region_name() };
             let answer = region.connect().await?.operators().list_excluded_operators(request).await;
@@ -43,6 +62,18 @@ pub async fn run(command: OperatorCommand) -> Result<()> {
             print_rows(output, "Excluded", &["Name", "Since"], rows.collect())
         }
     }
+}
+
+async fn set_renewal(RenewalArguments { region, setting }: RenewalArguments) -> Result<()> {
+    let on = setting == Setting::On;
+    let request = proto::SetOperatorRenewalRequest { region: region.region_name(), on };
+    let answer = region.connect().await?.operators().set_operator_renewal(request).await;
+    answer.into_message().map_err(|error| error.of_change("Repeat this command"))?;
+    print_escaped(if on {
+        "Certificates from the recovery kit are renewed when their operators use them."
+    } else {
+        "No operator's certificate is renewed. Each stays valid until it expires."
+    })
 }
 
 async fn set_excluded(NameArguments { region, name }: NameArguments, excluded: bool) -> Result<()> {

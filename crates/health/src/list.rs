@@ -151,6 +151,18 @@ conditions! {
     CertificateExpires: Warning, Member, "docs/recover/expired-certificate.md";
     /// A CA that the node uses expires soon, or has expired.
     CaExpires: Warning, Member, "docs/operate/monitoring.md#expiry";
+    /// A CA of the recovery kit ends within a year, and needs a successor.
+    KitCaExpires: Warning, Cluster, "docs/operate/renewal.md#give-the-cas-successors";
+    /// The node does not renew its certificate from the recovery kit.
+    NodeRenewalOff: Advice, Member, "docs/operate/renewal.md#turn-renewal-on";
+    /// The node should renew its certificate, but the cluster has no issuer for it.
+    NodeIssuerMissing: Warning, Member, "docs/operate/renewal.md#nodes";
+    /// An operator's certificate expires soon, or has just expired.
+    OperatorCertificateExpires: Warning, Cluster, "docs/operate/renewal.md#if-a-profile-has-expired";
+    /// The cluster does not renew the certificates of operators.
+    OperatorRenewalOff: Advice, Cluster, "docs/operate/renewal.md#turn-renewal-on";
+    /// Since a restore, the renewal of operators waits for a check of the exclusions.
+    OperatorRenewalPaused: Warning, Cluster, "docs/operate/renewal.md#operators";
 
     // The space of the audit trail.
 

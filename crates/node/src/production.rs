@@ -102,6 +102,7 @@ async fn run_node(
         served,
         trusted: config.trusted_cas(),
         renewal: Some(renewals.of_node.clone()),
+        has_successor_ca: operators.as_ref().is_some_and(|it| it.trust().has_successor_ca()),
     };
     let readiness = Arc::new(
         Readiness::starting()

@@ -23,11 +23,13 @@ pub struct NodeCertificates {
     pub trusted: Vec<Validity>,
     /// A development node has none.
     pub renewal: Option<Arc<NodeRenewal>>,
+    /// Whether the node has a folder that was written after `--successor add`.
+    pub has_successor_ca: bool,
 }
 
 impl NodeCertificates {
     /// Returns each certificate once, earliest expiry first. Two listeners may share a file.
-    fn all(&self) -> BTreeSet<Validity> {
+    pub(crate) fn all(&self) -> BTreeSet<Validity> {
         let served = self.served.iter().flat_map(ServedChain::validities);
         served.chain(self.trusted.iter().cloned()).collect()
     }

@@ -13,7 +13,7 @@ use keystead_config::Config;
 use keystead_crypto::random;
 use keystead_crypto::seal::{Seal, passphrase};
 use keystead_lifecycle::boot::{DATABASE_DIR, DataLocation};
-use keystead_lifecycle::cluster;
+use keystead_lifecycle::{cluster, renewal};
 use keystead_node::earlier_cluster::search_before_init;
 use keystead_node::serve;
 use keystead_node::setup::build_node_setup;
@@ -22,6 +22,7 @@ use keystead_region::accounts::{self, NewAccount};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_server::admin::DataDirectoryLock;
+use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::{self, command::Operation};
 use keystead_types::UserId;
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,10 @@ impl NewCluster {
         let filled = async {
             cluster::ensure_identity(&server, directory).await?;
             self.add_administrator(&server).await?;
+            if config.renews_tls {
+                let switch = renewal::operation(Change::SetOperatorRenewal(true));
+                server.propose_system_checked(switch).await.context("turn renewal on")?;
+            }
             self.record(&server, &seals).await
         };
         filled.await.and(serve::stop_node(&server).await)

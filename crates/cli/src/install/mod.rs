@@ -23,6 +23,7 @@ use clap::Args;
 use keystead_config::{Config, SYSTEM_CONFIG, path_exists};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_lifecycle::boot::DATABASE_DIR;
+use keystead_lifecycle::renewal;
 use keystead_raft::peer::join::JoinSecret;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -82,6 +83,11 @@ enum Task {
     /// Root does not open a database that the service can write.
     ReadSeals,
     ReadSetup,
+    /// Root does not write into the data directory either.
+    HandOver {
+        issuer: Secret,
+        certificate: String,
+    },
 }
 
 struct Installation {
@@ -127,6 +133,7 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
     }
     print_escaped(&format!("Installed the files of {} in {CONFIG_DIR}.", folder.secrets.host))?;
     plan.notes.iter().try_for_each(|note| print_escaped(note))?;
+    installation.hand_over_issuer()?;
     if machine.has_data {
         warn_of_missing_seal_file()?;
         plan.needs_restart |= installation.adopt_from_cluster()?;
@@ -162,6 +169,9 @@ async fn run_task() -> Result<()> {
         Task::ReadSetup => {
             stdout().write_all(&settings::read_stored(&config)?)?;
             Ok(stdout().flush()?)
+        }
+        Task::HandOver { issuer, certificate } => {
+            Ok(renewal::hand_over(&config.data_dir, &issuer.0, &certificate)?)
         }
         Task::ReadSeals => {
             let json = serde_json::to_string(&seals::read(&config.data_dir)?)?;
@@ -268,6 +278,18 @@ impl Installation {
         let mut command = self.machine.user.like_service()?;
         command.args(["cluster", "install", "."]).stdout(Stdio::piped());
         run_child(command, Some(&Zeroizing::new(serde_json::to_string(task)?)))
+    }
+
+    /// The installed certificate lasts for now, so a failure does not stop the installation.
+    fn hand_over_issuer(&self) -> Result<()> {
+        let Some(issuer) = self.folder.secrets.issuer.clone() else { return Ok(()) };
+        let task = Task::HandOver { issuer, certificate: self.folder.certificate.clone() };
+        if self.delegate(&task)?.status.success() {
+            return Ok(());
+        }
+        print_escaped(
+            "warning: the node may be unable to renew its certificate; repeat this command.",
+        )
     }
 
     /// A node with damaged data must still be able to get a new certificate.

@@ -35,6 +35,7 @@ fn folder(prepared_ms: u64) -> MachineFolder {
             seal: KitSeal { id: "file-0".into(), generated_ms: None },
             config_digest: digest(b"prepared"),
             node_ca: String::new(),
+            issuer: None,
             tls_key: Secret(format!("key {prepared_ms}")),
             operator_ca: "operators".into(),
             s3_ca: None,

@@ -10,6 +10,7 @@ use keystead_types::{AccountId, Region};
 use rustls::pki_types::DnsName;
 use serde::{Deserialize, Serialize};
 
+use super::succession::RenewalArguments;
 use crate::prepared::machine_folder::ADMINISTRATOR;
 
 pub use crate::prepared::operator_profile::CLIENT_PORT;
@@ -130,6 +131,8 @@ pub struct PrepareArguments {
     /// Write only the profile of an operator who can read and cannot change anything.
     #[arg(long, value_name = "NAME", value_parser = parse_operator, requires = "kit", conflicts_with_all = NOT_FOR_DRILLS, conflicts_with_all = NOT_FOR_PROFILES, conflicts_with = "operator", help_heading = "An existing cluster")]
     pub reader: Option<String>,
+    #[command(flatten)]
+    pub renewal: RenewalArguments,
 }
 
 /// Beside those of [`NOT_FOR_DRILLS`]. A profile alone comes without a new kit.
@@ -189,6 +192,8 @@ pub enum Removed {
     S3Ca,
     Transit,
     Kmip,
+    AutoRenew,
+    PreviousCas,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -1,20 +1,22 @@
 //! A CA that the recovery kit keeps, for the certificates of nodes or of operators.
 
+use std::net::Ipv4Addr;
+
 use anyhow::{Result, ensure};
 use keystead_admin_api::READER_URI;
 use keystead_crypto::random;
 use keystead_types::lower_hex;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
 use serde::{Deserialize, Serialize};
-use time::{Duration, OffsetDateTime};
+use time::{Date, Duration, OffsetDateTime};
 
 use crate::prepared::encrypted::Secret;
 
 const CA_LIFETIME: Duration = Duration::days(3650);
-pub const CERTIFICATE_LIFETIME: Duration = Duration::days(365);
+const CERTIFICATE_LIFETIME: Duration = Duration::days(365);
 
 /// A certificate and its private key, in PEM.
 #[derive(Clone, Serialize, Deserialize)]
@@ -29,17 +31,30 @@ pub struct Authority {
     identity: Identity,
     /// In seconds since 1970.
     expires: i64,
+    /// The CAs of release 0.5.0 have a path length of 0.
+    #[serde(default)]
+    pub allows_intermediate: bool,
 }
 
 impl Authority {
     pub fn generate(purpose: &str) -> Result<Self> {
+        Self::with_path_length(purpose, 0)
+    }
+
+    pub fn generate_for_nodes() -> Result<Self> {
+        Self::with_path_length("node", 1)
+    }
+
+    fn with_path_length(purpose: &str, path_length: u8) -> Result<Self> {
         // Clients find a CA by its name, and may trust those of several clusters.
         let name = format!("Keystead {purpose} CA {}", lower_hex(&random::bytes::<4>()?));
         let key = KeyPair::generate()?;
-        let parameters = ca_parameters(&name)?;
+        let mut parameters = ca_parameters(&name)?;
+        parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(path_length));
         let certificate = parameters.self_signed(&key)?.pem();
         let identity = Identity { certificate, key: Secret(key.serialize_pem()) };
-        Ok(Self { name, identity, expires: parameters.not_after.unix_timestamp() })
+        let expires = parameters.not_after.unix_timestamp();
+        Ok(Self { name, identity, expires, allows_intermediate: path_length > 0 })
     }
 
     pub fn certificate(&self) -> &str {
@@ -49,6 +64,27 @@ impl Authority {
     /// Whether the CA expires within the usual lifetime of a certificate.
     pub fn expires_soon(&self) -> bool {
         self.expires < (OffsetDateTime::now_utc() + CERTIFICATE_LIFETIME).unix_timestamp()
+    }
+
+    /// Returns the day on which a certificate expires that is issued now.
+    pub fn last_day_of_certificates(&self) -> Result<Date> {
+        let end = OffsetDateTime::from_unix_timestamp(self.expires)?;
+        Ok(end.min(OffsetDateTime::now_utc() + CERTIFICATE_LIFETIME).date())
+    }
+
+    /// Returns the certificate and the key of the CA from which a node renews, in one PEM text. It
+    /// can sign only for servers with these names, unless this CA allows no intermediate.
+    pub fn issuer_for(&self, hosts: &[String]) -> Result<Secret> {
+        if !self.allows_intermediate {
+            return Ok(Secret([self.certificate(), self.identity.key.0.as_str()].concat()));
+        }
+        let name = format!("Keystead node issuer {}", lower_hex(&random::bytes::<4>()?));
+        let mut intermediate = ca_parameters(&name)?;
+        intermediate.not_after = OffsetDateTime::from_unix_timestamp(self.expires)?;
+        intermediate.name_constraints = Some(limit_to(hosts));
+        intermediate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        let Identity { certificate, key } = self.sign(intermediate)?;
+        Ok(Secret([certificate.as_str(), key.0.as_str()].concat()))
     }
 
     pub fn issue_for_node(&self, hosts: &[String]) -> Result<Identity> {
@@ -66,8 +102,6 @@ impl Authority {
         (names, uri): (&[String], Option<&str>),
         usage: ExtendedKeyUsagePurpose,
     ) -> Result<Identity> {
-        let ca_key = KeyPair::from_pem(&self.identity.key.0)?;
-        let issuer = Issuer::new(ca_parameters(&self.name)?, ca_key);
         let mut leaf = parameters(subject, names, CERTIFICATE_LIFETIME)?;
         leaf.subject_alt_names.extend(uri.map(TryInto::try_into).transpose()?.map(SanType::URI));
         // Nodes warn of the end of their own certificate, so it must not outlast its CA.
@@ -78,11 +112,40 @@ impl Authority {
         );
         leaf.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         leaf.extended_key_usages = vec![usage];
-        leaf.use_authority_key_identifier_extension = true;
+        self.sign(leaf)
+    }
+
+    fn sign(&self, mut new: CertificateParams) -> Result<Identity> {
+        let ca_key = KeyPair::from_pem(&self.identity.key.0)?;
+        let issuer = Issuer::new(ca_parameters(&self.name)?, ca_key);
+        new.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        let certificate = leaf.signed_by(&key, &issuer)?.pem();
+        let certificate = new.signed_by(&key, &issuer)?.pem();
         Ok(Identity { certificate, key: Secret(key.serialize_pem()) })
     }
+}
+
+/// A kind of name that the constraints do not mention would be unlimited (RFC 5280, 4.2.1.10).
+fn limit_to(hosts: &[String]) -> NameConstraints {
+    let subnet = |address: Ipv4Addr| {
+        GeneralSubtree::IpAddress(CidrSubnet::V4(address.octets(), [u8::MAX; 4]))
+    };
+    let (mut names, mut addresses) = (Vec::new(), Vec::new());
+    for host in hosts {
+        match host.parse::<Ipv4Addr>() {
+            Ok(address) => addresses.push(subnet(address)),
+            Err(_) => names.push(GeneralSubtree::DnsName(host.clone())),
+        }
+    }
+    // No server has this name or this address.
+    if names.is_empty() {
+        names.push(GeneralSubtree::DnsName("invalid".into()));
+    }
+    if addresses.is_empty() {
+        addresses.push(subnet(Ipv4Addr::BROADCAST));
+    }
+    names.append(&mut addresses);
+    NameConstraints { permitted_subtrees: names, excluded_subtrees: Vec::new() }
 }
 
 fn ca_parameters(name: &str) -> Result<CertificateParams> {

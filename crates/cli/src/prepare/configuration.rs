@@ -50,6 +50,7 @@ pub fn of_drill(kit: &Kit, host: &str) -> String {
 /// The text ends inside the section `[listen]`.
 fn shared_settings(kit: &Kit, host: &str) -> String {
     let region = &kit.region;
+    let renew = if kit.renews { "renew = true\n" } else { "" };
     format!(
         r#"# Written by `keystead cluster prepare`. Check a change with `keystead config check`, then restart
 # the service. All settings: /usr/share/doc/keystead/settings.md
@@ -61,7 +62,7 @@ data_dir = "/var/lib/keystead"
 [tls]
 certificate = "/etc/keystead/tls.crt"
 key = "/etc/keystead/tls.key"
-
+{renew}
 [seal]
 path = "/etc/keystead/seal.key"
 

@@ -74,9 +74,10 @@ fn add_machine(
         history: kit.history.clone(),
         seal: kit.seal()?,
         config_digest: digest(config.as_bytes()),
-        node_ca: kit.ca().to_owned(),
+        node_ca: kit.ca(),
+        issuer: kit.issuer_for(host)?,
         tls_key: identity.key,
-        operator_ca: kit.operator_ca.certificate().to_owned(),
+        operator_ca: kit.operator_cas(),
         s3_ca: kit.buckets.ca.clone(),
         variables,
         role,
@@ -133,7 +134,7 @@ fn add_profile(
         ca = directory.join(&ca_file).display(),
     ));
     files.add(folder.join(profile_folder::CONFIG_FILE), &config.0);
-    files.add(ca_file, kit.ca());
+    files.add(ca_file, &kit.ca());
     files.add(folder.join(operator_profile::CERTIFICATE_FILE), &operator.certificate);
     files.add(folder.join(operator_profile::KEY_FILE), &operator.key.0);
     files.add(folder.join(operator_profile::ADDRESS_FILE), &format!("{first}:{OPERATOR_PORT}\n"));

@@ -19,6 +19,7 @@ use zeroize::Zeroizing;
 use super::arguments::{Endpoint, PrepareArguments, Removed, Replaced, S3Credentials};
 use super::authority::{Authority, Identity};
 use super::own_certificates::{OwnCertificates, read_ca};
+use super::succession::{RenewalArguments, Succession};
 use crate::prepared::encrypted::{Contents, Secret};
 use crate::prepared::kit_history::{KitHistory, Setting};
 use crate::prepared::kit_seal::KitSeal;
@@ -61,6 +62,11 @@ pub struct Kit {
     pub protocols: Protocols,
     pub certificates: Certificates,
     pub operator_ca: Authority,
+    #[serde(default)]
+    succession: Succession,
+    /// Whether the folders have `tls.renew`, and an issuer for it.
+    #[serde(default)]
+    pub renews: bool,
     pub member: MemberSecrets,
     #[serde(default)]
     pub history: KitHistory,
@@ -117,7 +123,9 @@ impl Kit {
             load_balancer: None,
             buckets: Buckets::default(),
             protocols: Protocols::default(),
-            certificates: Certificates::Issued(Authority::generate("node")?),
+            certificates: Certificates::Issued(Authority::generate_for_nodes()?),
+            succession: Succession::default(),
+            renews: true,
             operator_ca: Authority::generate("operator")?,
             history: KitHistory::default(),
             seal_generated_ms: None,
@@ -171,9 +179,9 @@ impl Kit {
     }
 
     pub fn record_history(&mut self) -> Result<()> {
-        let node_ca = self.ca().to_owned();
+        let (node_ca, operator_ca) = (self.ca(), self.operator_cas());
         self.history.record(Setting::NodeCa, node_ca.as_bytes());
-        self.history.record(Setting::OperatorCa, self.operator_ca.certificate().as_bytes());
+        self.history.record(Setting::OperatorCa, operator_ca.as_bytes());
         self.history.record(Setting::Buckets, &Zeroizing::new(serde_json::to_vec(&self.buckets)?));
         self.history.record(Setting::LoadBalancer, &serde_json::to_vec(&self.load_balancer)?);
         Ok(())
@@ -185,18 +193,38 @@ impl Kit {
         Ok(KitSeal { id: seal.id().to_owned(), generated_ms: self.seal_generated_ms })
     }
 
-    pub fn ca(&self) -> &str {
+    /// Returns the CAs that clients trust.
+    pub fn ca(&self) -> String {
         match &self.certificates {
-            Certificates::Issued(authority) => authority.certificate(),
-            Certificates::Own(own) => &own.ca,
+            Certificates::Issued(ca) => self.succession.node_cas_with(ca.certificate()),
+            Certificates::Own(own) => own.ca.clone(),
         }
+    }
+
+    pub fn operator_cas(&self) -> String {
+        self.succession.operator_cas_with(self.operator_ca.certificate())
+    }
+
+    /// Returns the CA from which this machine renews its certificate, if it does.
+    pub fn issuer_for(&self, host: &str) -> Result<Option<Secret>> {
+        match &self.certificates {
+            Certificates::Issued(ca) if self.renews => {
+                ca.issuer_for(&self.names_of(host)).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn names_of(&self, host: &str) -> Vec<String> {
+        let mut names = vec![host.to_owned()];
+        names.extend(self.load_balancer.iter().map(|balancer| balancer.host.clone()));
+        names.dedup();
+        names
     }
 
     /// Returns a certificate for a machine's own name and for that of the load balancer.
     pub fn certificate_for(&self, host: &str) -> Result<Identity> {
-        let mut names = vec![host.to_owned()];
-        names.extend(self.load_balancer.iter().map(|balancer| balancer.host.clone()));
-        names.dedup();
+        let names = self.names_of(host);
         match &self.certificates {
             Certificates::Issued(authority) => authority.issue_for_node(&names),
             Certificates::Own(own) => own.of_host(host, &names).with_context(|| {
@@ -210,6 +238,15 @@ impl Kit {
         match option {
             Removed::LoadBalancer => {
                 clear(&mut self.load_balancer, "load-balancer", arguments.load_balancer.is_some())
+            }
+            Removed::AutoRenew => {
+                ensure!(!arguments.renewal.auto_renew, "use --auto-renew or --remove auto-renew");
+                self.renews = false;
+                Ok(())
+            }
+            Removed::PreviousCas => {
+                self.succession.forget_previous_cas();
+                Ok(())
             }
             Removed::Audit => clear(&mut buckets.audit, "audit", arguments.audit.is_some()),
             Removed::S3Endpoint => {
@@ -268,16 +305,33 @@ impl Kit {
     fn apply_certificates(&mut self, arguments: &PrepareArguments) -> Result<()> {
         if arguments.replace.contains(&Replaced::OperatorCa) {
             self.operator_ca = Authority::generate("operator")?;
+            self.succession.forget_operator_cas();
         }
         if arguments.replace.contains(&Replaced::Ca) {
             ensure!(arguments.certificates.is_none(), "use --certificates or --replace ca");
-            self.certificates = Certificates::Issued(Authority::generate("node")?);
+            self.certificates = Certificates::Issued(Authority::generate_for_nodes()?);
+            self.succession.forget_node_cas();
         }
         if let Some(directory) = &arguments.certificates {
             self.certificates =
                 Certificates::Own(OwnCertificates::read(directory, &self.machines)?);
+            self.succession.forget_node_cas();
         }
+        self.apply_renewal(&arguments.renewal)?;
         self.machines.iter().try_for_each(|host| self.certificate_for(host).map(drop))
+    }
+
+    fn apply_renewal(&mut self, arguments: &RenewalArguments) -> Result<()> {
+        let mut node_ca = match &mut self.certificates {
+            Certificates::Issued(authority) => Some(authority),
+            Certificates::Own(_) => None,
+        };
+        if let Some(step) = arguments.successor {
+            self.succession.take_step(step, node_ca.as_deref_mut(), &mut self.operator_ca)?;
+        }
+        arguments.check_handover(node_ca.as_deref(), self.renews)?;
+        self.renews |= arguments.auto_renew;
+        Ok(())
     }
 
     /// The drill gets CAs of its own, so that no client of the real cluster trusts its machine.
@@ -298,6 +352,7 @@ impl Kit {
         self.buckets.audit = None;
         self.certificates = Certificates::Issued(Authority::generate("drill")?);
         self.operator_ca = Authority::generate("drill operator")?;
+        (self.succession, self.renews) = (Succession::default(), false);
         Ok(())
     }
 }

@@ -14,17 +14,16 @@ mod files;
 mod kit;
 mod new_directory;
 mod own_certificates;
+mod succession;
 #[cfg(test)]
 mod tests;
 
 use anyhow::{Context, Result};
 use keystead_crypto::seal::passphrase;
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
-use time::OffsetDateTime;
 
 pub use self::arguments::PrepareArguments;
 use self::arguments::Replaced;
-use self::authority::CERTIFICATE_LIFETIME;
 use self::files::{KIT_FILE, MACHINES, PROFILE};
 use self::kit::{Certificates, Kit, Prompts, Terminal};
 use self::new_directory::NewDirectory;
@@ -50,7 +49,7 @@ pub fn run(arguments: &PrepareArguments) -> Result<()> {
         warn([format!("an interrupted run has left {}; delete it", draft.display())]);
     }
     if let Some(name) = profile_name(arguments) {
-        return print_line(&profile_summary(name, arguments)?);
+        return print_line(&profile_summary(&kit, name, arguments)?);
     }
     if arguments.drill.is_none() {
         warn(warnings(&kit));
@@ -96,15 +95,15 @@ fn profile_name(arguments: &PrepareArguments) -> Option<&str> {
     arguments.operator.as_deref().or(arguments.reader.as_deref())
 }
 
-fn profile_summary(name: &str, arguments: &PrepareArguments) -> Result<String> {
+fn profile_summary(kit: &Kit, name: &str, arguments: &PrepareArguments) -> Result<String> {
     let role = if arguments.reader.is_some() { "reader" } else { "operator" };
     // Without a slash, `--profile` would take the folder for a profile in ~/.aws.
     let folder = std::path::Path::new(".").join(&arguments.directory).display().to_string();
     let folder = shlex::try_quote(&folder)?;
-    let expiry = (OffsetDateTime::now_utc() + CERTIFICATE_LIFETIME).date();
+    let expiry = kit.operator_ca.last_day_of_certificates()?;
     Ok(format!(
         "Wrote the profile of {role} {name}. It is not encrypted; keep it private.\n\
-         It is valid until {expiry} at the latest, or until `keystead operator exclude {name}`.\n\
+         It is valid until {expiry} unless it is renewed, or until `keystead operator exclude {name}`.\n\
          Try: keystead status --profile {folder}"
     ))
 }
@@ -140,12 +139,31 @@ fn warnings(kit: &Kit) -> Vec<&'static str> {
         warnings.push("without --backups, the loss of the site is the loss of all keys");
     }
     if kit.operator_ca.expires_soon() {
-        warnings.push("the CA for operators expires within a year; use --replace operator-ca");
+        warnings.push("the CA for operators expires within a year; use --successor add");
     }
     if matches!(&kit.certificates, Certificates::Issued(ca) if ca.expires_soon()) {
-        warnings.push("the CA and these certificates expire within a year; use --replace ca");
+        warnings.push("the CA and these certificates expire within a year; use --successor");
     }
     warnings
+}
+
+fn renewal_summary(kit: &Kit) -> Result<String> {
+    let day = kit.operator_ca.last_day_of_certificates()?;
+    let renews = kit.renews && !kit.operator_ca.expires_soon();
+    Ok(match &kit.certificates {
+        Certificates::Issued(ca) if renews && !ca.expires_soon() => {
+            format!(
+                "The certificates renew themselves. The profile's does if you use it before {day}."
+            )
+        }
+        Certificates::Issued(ca) => {
+            format!("Renew the certificates before {}.", day.min(ca.last_day_of_certificates()?))
+        }
+        Certificates::Own(_) if renews => {
+            format!("The profile's certificate renews itself if you use it before {day}.")
+        }
+        Certificates::Own(_) => format!("Renew the profile's certificate before {day}."),
+    })
 }
 
 fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
@@ -161,12 +179,9 @@ fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
         format!("  {profile}: the administrator's profile. It is not encrypted; keep it private."),
     ];
     if arguments.drill.is_none() {
-        let expiry = (OffsetDateTime::now_utc() + CERTIFICATE_LIFETIME).date();
         lines.push(format!("  {}: keep a copy outside the site.", path(KIT_FILE)?));
-        lines.push(match kit.certificates {
-            Certificates::Issued(_) => format!("Renew the certificates before {expiry}."),
-            Certificates::Own(_) => format!("Renew the profile's certificate before {expiry}."),
-        });
+        lines.push(renewal_summary(kit)?);
+        lines.extend(arguments.renewal.further_steps());
     }
     lines.push("\nInstall the folders in this order:".into());
     let adds_machines = !arguments.add_machine.is_empty();

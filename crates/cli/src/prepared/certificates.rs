@@ -1,9 +1,13 @@
 //! Checks a node's certificate as the node and its clients will check it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use keystead_lifecycle::renewal::{SigningCa, to_pem};
+use keystead_net::certificate_facts::{CertificateFacts, machine_time};
 use keystead_net::{pem, tls};
+use keystead_types::UnixMillis;
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -12,6 +16,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 
 pub fn verify(chain: &str, ca: &str, names: &[String]) -> Result<()> {
+    verify_at(chain, ca, names, machine_time())
+}
+
+fn verify_at(chain: &str, ca: &str, names: &[String], time: UnixMillis) -> Result<()> {
+    let time = UnixTime::since_unix_epoch(Duration::from_millis(time.0));
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(parse(ca.as_bytes())?);
     let provider = Arc::new(tls::provider());
@@ -22,8 +31,22 @@ pub fn verify(chain: &str, ca: &str, names: &[String]) -> Result<()> {
     for name in names {
         let server = ServerName::try_from(name.as_str())?;
         verifier
-            .verify_server_cert(leaf, intermediates, &server, &[], UnixTime::now())
+            .verify_server_cert(leaf, intermediates, &server, &[], time)
             .with_context(|| format!("a client that trusts ca.pem would refuse it for {name}"))?;
+    }
+    Ok(())
+}
+
+/// Lets a folder work years after it was written. The checks that follow report any other fault.
+pub fn renew_if_expired(chain: &mut String, issuer: &str, ca: &str) -> Result<()> {
+    let (issuer, now) = (SigningCa::from_pem(issuer.as_bytes())?, machine_time());
+    let Some(old) = CertificateFacts::from_pem(chain.as_bytes()).into_iter().next() else {
+        return Ok(());
+    };
+    // The file is in clear, so only a certificate that the kit's CA has signed may lend its names.
+    let is_genuine = !old.names.is_empty() && verify_at(chain, ca, &old.names, old.expires).is_ok();
+    if old.expires < now && issuer.certificate.is_valid_at(now) && is_genuine {
+        *chain = to_pem(&issuer.renew_for_node(&old, now)?);
     }
     Ok(())
 }

@@ -44,6 +44,8 @@ pub struct MachineSecrets {
     pub config_digest: String,
     pub node_ca: String,
     pub tls_key: Secret,
+    /// The certificate and the key of the CA from which the node renews, in PEM.
+    pub issuer: Option<Secret>,
     pub operator_ca: String,
     pub s3_ca: Option<String>,
     /// The variables of the service, such as the access key for S3.
@@ -95,8 +97,15 @@ impl MachineFolder {
         let config = read(CONFIG_FILE)?;
         let certificate = read(CERTIFICATE_FILE)?;
         let opened = encrypted::read(&path.join(SECRETS_FILE), ask)?;
-        let folder =
+        let mut folder =
             Self { config, certificate, secrets: opened.contents, passphrase: opened.passphrase };
+        if let Some(issuer) = &folder.secrets.issuer {
+            certificates::renew_if_expired(
+                &mut folder.certificate,
+                &issuer.0,
+                &folder.secrets.node_ca,
+            )?;
+        }
         folder.check_certificate().context(
             "the folder's tls.crt cannot be used. Copy the whole folder again, or write a new one \
              with `keystead cluster prepare NEW-DIR --kit FILE`",

@@ -6,3 +6,4 @@ pub mod kit_history;
 pub mod kit_seal;
 pub mod machine_folder;
 pub mod operator_profile;
+pub mod profile_renewal;

@@ -74,8 +74,22 @@ impl NodeRenewal {
         renewal
     }
 
-    pub fn is_from_kit(&self) -> bool {
-        root_of(&self.installed()).starts_with(KIT_NODE_CA)
+    /// Returns the file of the installed certificate.
+    pub fn file(&self) -> Option<&Path> {
+        self.listeners.first().map(ServedChain::file)
+    }
+
+    /// Returns the machine's name, if its certificate comes from a recovery kit.
+    pub fn prepared_host(&self) -> Option<String> {
+        let installed = self.installed();
+        let own = installed.first().filter(|_| is_from_kit(&installed))?;
+        own.names.first().cloned()
+    }
+
+    /// A node learns when its CA ends from its issuer, which ends with that CA.
+    pub fn end_of_ca(&self, view: &View) -> Option<UnixMillis> {
+        let issuer = find_issuer(view, &self.installed())?;
+        Some(CertificateFacts::parse(&issuer.certificate)?.expires)
     }
 
     pub fn lacks_issuer(&self) -> bool {
@@ -96,7 +110,8 @@ impl NodeRenewal {
         now: UnixMillis,
     ) -> Result<(), RenewalError> {
         let served = self.present(now);
-        if !self.is_from_kit() || !may_propose(&region.view()) || region.node().leader().is_none() {
+        if !is_from_kit(&served) || !may_propose(&region.view()) || region.node().leader().is_none()
+        {
             return Ok(());
         }
         // A damaged handover must not stop the renewal from an earlier issuer.
@@ -188,6 +203,10 @@ impl NodeRenewal {
 
 fn root_of(chain: &[CertificateFacts]) -> &str {
     chain.last().map_or("", |last| last.issuer.as_str())
+}
+
+fn is_from_kit(chain: &[CertificateFacts]) -> bool {
+    root_of(chain).starts_with(KIT_NODE_CA)
 }
 
 fn supersedes(

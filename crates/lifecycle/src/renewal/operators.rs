@@ -66,6 +66,10 @@ impl OperatorTrust {
         }
     }
 
+    pub fn has_successor_ca(&self) -> bool {
+        self.kit_cas.len() > 1
+    }
+
     /// From now on, the state of `region` counts in place of the copy.
     pub fn follow(&self, region: &Arc<RegionServer>) {
         self.region.get_or_init(|| Arc::downgrade(region));

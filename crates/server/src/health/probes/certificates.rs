@@ -1,28 +1,55 @@
 //! The certificates that a node serves, and the CAs that it trusts.
 
-use keystead_admin_api::proto::{Expiry, ExpiryKind};
-use keystead_health::{Condition, Finding};
+use keystead_health::{Condition, Finding, NOTICE_MS};
+use keystead_net::certificate_facts::KIT_OPERATOR_CA;
+use keystead_net::validity::Validity;
 use keystead_types::UnixMillis;
 
+use super::renewal::{CA_NOTICE_MS, with_installation};
 use crate::readiness::Readiness;
 
+/// A shorter certificate is usually renewed by a program, which waits until a month is left.
+const LONG_LIFETIME_MS: u64 = 100 * UnixMillis::DAY_MS;
+
+/// The CAs of a recovery kit are left to the probe of renewal, which knows the machines.
 pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding> {
-    readiness.certificates.expiring().iter().map(|one| expires(one, now)).collect()
+    let certificates = &readiness.certificates;
+    let mut found = Vec::new();
+    for one in certificates.all() {
+        let lifetime = one.expires.0.saturating_sub(one.begins.0);
+        let notice = match certificates.trusted.contains(&one) {
+            true => CA_NOTICE_MS.min(lifetime / 2),
+            false if lifetime >= LONG_LIFETIME_MS => NOTICE_MS,
+            false => 0,
+        };
+        if !one.expires_soon(now) && one.expires > now.plus(notice) {
+            continue;
+        }
+        let renewal = certificates.renewal.as_ref().filter(|it| it.file() == Some(&*one.file));
+        let host = renewal.and_then(|renewal| renewal.prepared_host());
+        if !one.is_ca {
+            found.push(certificate_expires(&one, host, now));
+        } else if host.is_none() && !one.subject.contains(KIT_OPERATOR_CA) {
+            let next = "Renew or replace the CA, and the certificates that it has signed.";
+            found.push(expires(Condition::CaExpires, &one, next, now));
+        }
+    }
+    found
 }
 
-fn expires(expiry: &Expiry, now: UnixMillis) -> Finding {
-    let (condition, next) = match expiry.kind() {
-        ExpiryKind::Ca => (
-            Condition::CaExpires,
-            "Renew or replace the CA, and the certificates that it has signed.",
-        ),
-        _ => (
-            Condition::CertificateExpires,
-            "Replace the certificate and its key. The node loads them without a restart.",
-        ),
+fn certificate_expires(one: &Validity, prepared_host: Option<String>, now: UnixMillis) -> Finding {
+    let Some(host) = prepared_host else {
+        let next = "Replace the certificate and its key. The node loads them without a restart.";
+        return expires(Condition::CertificateExpires, one, next, now);
     };
-    let (subject, end) =
-        (format!("{} in {}", expiry.subject, expiry.name), UnixMillis(expiry.expires_ms));
-    let cause = format!("The certificate {subject} is valid until {end}.");
-    Finding::new(condition, cause, next).with_subject(subject).with_deadline(end, now)
+    let next = "Install a new folder from the recovery kit. With tls.renew, the node renews by \
+                itself once it is unsealed and has a majority, unless its CA ends.";
+    with_installation(expires(Condition::CertificateExpires, one, next, now), &host, now)
+}
+
+fn expires(condition: Condition, one: &Validity, next: &str, now: UnixMillis) -> Finding {
+    let subject = format!("{} in {}", one.subject, one.file.display());
+    let tense = if one.expires < now { "expired at" } else { "is valid until" };
+    let cause = format!("The certificate {subject} {tense} {}.", one.expires);
+    Finding::new(condition, cause, next).with_subject(subject).with_deadline(one.expires, now)
 }

@@ -7,6 +7,7 @@ mod certificates;
 mod disaster;
 mod expiry;
 mod healing;
+mod renewal;
 mod service;
 mod setup;
 mod space;
@@ -38,6 +39,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(healing::is_off(facts));
 
     // Certificates.
+    found.extend(renewal::in_memory(facts));
 
     // The audit trail.
 

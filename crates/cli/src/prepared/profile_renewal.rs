@@ -1,0 +1,63 @@
+//! Renews the operator's certificate in a profile when a command uses it.
+//!
+//! The key stays the same, so one file is replaced, in one step. A failure never stops the command.
+
+use std::io::Write;
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto::RenewCertificateRequest;
+use keystead_health::NOTICE_MS;
+use keystead_lifecycle::renewal::{is_due, stems_from_kit};
+use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use tempfile::NamedTempFile;
+
+use super::operator_profile::CERTIFICATE_FILE;
+use crate::secret::warn;
+
+/// In an outage, a command must not wait long for something that can be done next time.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub async fn renew_if_due(client: &mut AdminClient, folder: &Path) {
+    let (file, now) = (folder.join(CERTIFICATE_FILE), machine_time());
+    let Some(old) = CertificateFacts::from_file(&file).into_iter().next() else { return };
+    if !stems_from_kit(&old) || !is_due(&old, now) {
+        return;
+    }
+    if let Err(error) = Box::pin(renew(client, &file, &old)).await
+        && old.expires <= now.plus(NOTICE_MS)
+    {
+        let (file, end) = (file.display(), old.expires);
+        warn([format!("{file} expires at {end}, and was not renewed: {error:#}")]);
+    }
+}
+
+async fn renew(client: &mut AdminClient, file: &Path, old: &CertificateFacts) -> Result<()> {
+    let file = file.canonicalize()?;
+    // This comes first, so that the cluster issues nothing for a profile that is read-only.
+    let draft = NamedTempFile::new_in(file.parent().context("it has no folder")?);
+    let mut draft = draft.context("its folder cannot be written")?;
+    // Under sudo, the file must remain its owner's.
+    let before = file.metadata()?;
+    draft.as_file().set_permissions(before.permissions())?;
+    if rustix::process::geteuid().is_root() {
+        fchown(draft.as_file(), Some(before.uid()), Some(before.gid()))?;
+    }
+    let asking = client.operators().renew_certificate(RenewCertificateRequest {});
+    let answer = tokio::time::timeout(TIMEOUT, asking).await.context("the node did not answer")?;
+    let text = answer.into_message()?.certificate;
+    let is_better = |new: &CertificateFacts| {
+        new.public_key == old.public_key && new.begins <= old.begins && new.expires > old.expires
+    };
+    ensure!(
+        CertificateFacts::from_pem(text.as_bytes()).first().is_some_and(is_better),
+        "the node's answer does not extend it"
+    );
+    draft.write_all(text.as_bytes())?;
+    draft.as_file().sync_all()?;
+    draft.persist(&file)?;
+    Ok(())
+}
