@@ -34,6 +34,7 @@ READS = {
     "ShowSetup",
     "ListExcludedOperators",
     "DualControlStatus",
+    "RenewCertificate",
 }
 HAND_OVER = json.dumps({"handOver": {"member": "node-2", "step": "close"}}).encode()
 # An empty request of these only reads. With these fields, they change something.

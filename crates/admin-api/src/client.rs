@@ -1,5 +1,6 @@
 //! A client of the admin API, for the command line.
 
+mod expired;
 mod failover;
 
 use std::error::Error;
@@ -79,6 +80,9 @@ pub enum AdminClientError {
         certificate: check admin.client_ca in its configuration"
     )]
     CertificateRejected { address: String, cause: io::Error },
+    /// The node's or the operator's certificate has expired. The text names the way back.
+    #[error("{0}")]
+    Expired(String),
     /// The text has the failure of each machine.
     #[error(
         "no machine of the profile answers: {0}. To ask another machine, add --address HOST:9473"
@@ -186,6 +190,12 @@ impl AdminClient {
     }
 
     pub fn connect_remote(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
+        Box::pin(async move {
+            Self::open_remote(node).await.map_err(|error| expired::explain(node, error))
+        })
+    }
+
+    fn open_remote(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let (stream, first) = FirstByteNotifier::new(node.connect().await?);
             let client = Self::from_stream(stream, node.address.clone()).await?;

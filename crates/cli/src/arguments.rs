@@ -13,7 +13,7 @@ use keystead_types::Region;
 
 use crate::output::OutputFormat;
 use crate::packaged_service::is_installed;
-use crate::prepared::operator_profile;
+use crate::prepared::{operator_profile, profile_renewal};
 use crate::profile_conflict;
 use crate::secret::warn;
 
@@ -83,7 +83,11 @@ impl NodeArguments {
         }
         let is_local = self.data_dir.is_some() || self.config.is_some();
         if !is_local && let Some(folder) = self.profile_folder()? {
-            return self.connect_by_profile(&folder, subject).await;
+            let mut client = self.connect_by_profile(&folder, subject).await?;
+            if self.cert.is_none() {
+                profile_renewal::renew_if_due(&mut client, &folder).await;
+            }
+            return Ok(client);
         }
         ensure!(
             self.address.is_none(),

@@ -90,6 +90,7 @@ async fn connect_if_ready(node: RemoteNode) -> Result<(AdminClient, StatusRespon
 /// Prefers a node that has opened its data to one that is sealed.
 fn least_unfit(all: Vec<Unfit>) -> Result<(usize, AdminClient), AdminClientError> {
     let (mut first_answering, mut failures) = (None, Vec::new());
+    let mut expired = None;
     for (at, unfit) in all.into_iter().enumerate() {
         match unfit {
             Unfit::NotReady { client, has_started: true } => return Ok((at, *client)),
@@ -98,8 +99,12 @@ fn least_unfit(all: Vec<Unfit>) -> Result<(usize, AdminClient), AdminClientError
             }
             // The operator's own files are at fault.
             Unfit::Unreachable(error @ AdminClientError::Tls(_)) => return Err(error),
+            Unfit::Unreachable(error @ AdminClientError::Expired(_)) => {
+                expired = expired.or(Some(error))
+            }
             Unfit::Unreachable(error) => failures.push(error.to_string()),
         }
     }
-    first_answering.ok_or_else(|| AdminClientError::NoMachine(failures.join("; ")))
+    first_answering
+        .ok_or_else(|| expired.unwrap_or_else(|| AdminClientError::NoMachine(failures.join("; "))))
 }

@@ -14,6 +14,8 @@ mod files;
 mod kit;
 mod new_directory;
 mod own_certificates;
+#[cfg(test)]
+mod renewal_tests;
 mod succession;
 #[cfg(test)]
 mod tests;

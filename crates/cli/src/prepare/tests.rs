@@ -361,6 +361,7 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
     let seal_file = fs::read(laptop.path("seal.key")).unwrap();
     assert_eq!(STANDARD.decode(&kit.member.seal_file.0).unwrap(), seal_file);
     assert!(!kit.is_self_maintaining);
+    assert!(kit.issuer_for("localhost").unwrap().is_none());
 
     let machine: MachineSecrets = decrypt(&laptop, "prod/machines/localhost/secrets.enc");
     let Role::Member(member) = &machine.role else { panic!("not a member") };

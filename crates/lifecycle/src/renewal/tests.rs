@@ -1,1 +1,268 @@
+//! Renews certificates on a node in memory. The tests choose the time that the machine shows.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::Arc;
+
+use keystead_crypto::seal::Seal;
+use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use keystead_net::tls::TlsIdentity;
+use keystead_region::region::RegionServer;
+use keystead_state::proto::change_renewal::Change;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{RenewalRecord, SetOperatorExcluded};
+use keystead_types::UnixMillis;
+use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
+
+use super::signing::ca_parameters;
+use super::*;
+use crate::boot::{DataLocation, NodeSetup};
+use crate::cluster::start_ca_rotation;
+
+const READER: &str = "urn:keystead:reader";
+
+async fn region() -> Arc<RegionServer> {
+    let (name, seals) = ("eu-west-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
+    let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
+    Arc::new(setup.open_or_initialise().await.unwrap())
+}
+
+/// Counts days from the start of a test.
+#[derive(Clone, Copy)]
+struct Calendar(UnixMillis);
+
+impl Calendar {
+    fn day(self, number: u64) -> UnixMillis {
+        self.0.plus(number * UnixMillis::DAY_MS)
+    }
+}
+
+struct TestCa {
+    calendar: Calendar,
+    key: KeyPair,
+    facts: CertificateFacts,
+    pem: String,
+}
+
+impl TestCa {
+    fn new(name: &str, calendar: Calendar, last_day: u64) -> Self {
+        let (mut parameters, key) = (ca_parameters(name), KeyPair::generate().unwrap());
+        parameters.not_after = calendar.day(last_day).to_utc();
+        let made = parameters.self_signed(&key).unwrap();
+        Self { calendar, key, facts: CertificateFacts::parse(made.der()).unwrap(), pem: made.pem() }
+    }
+
+    fn issue(&self, name: &str, key: &KeyPair, last_day: u64) -> CertificateFacts {
+        let mut leaf = CertificateParams::new([name.to_owned()]).unwrap();
+        if name == "reader" {
+            leaf.subject_alt_names.push(SanType::URI(READER.try_into().unwrap()));
+        }
+        leaf.not_before = self.calendar.day(0).to_utc();
+        leaf.not_after = self.calendar.day(last_day).to_utc();
+        let issuer = Issuer::new(ca_parameters(&self.facts.subject), &self.key);
+        CertificateFacts::parse(leaf.signed_by(key, &issuer).unwrap().der()).unwrap()
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Source {
+    Kit,
+    /// A CA that has the name of the kit's, but another key.
+    Impostor,
+    /// A trusted CA that is not from the kit.
+    Company,
+    Renewal,
+    /// Signed with the issuer's key, as a former member could. The number counts the issuers.
+    Forgery(u32),
+}
+
+/// A certificate, and what the judge knows about it without reading it.
+#[derive(Clone)]
+struct Held {
+    certificate: CertificateFacts,
+    name: &'static str,
+    source: Source,
+    last_day: u64,
+}
+
+/// The rules of docs/operate/renewal.md, in days.
+#[derive(Default)]
+struct Judge {
+    today: u64,
+    is_on: bool,
+    issuer: u32,
+    excluded: BTreeSet<&'static str>,
+}
+
+impl Judge {
+    const LAST_DAY_OF_CA: u64 = 900;
+
+    fn renews(&self, held: &Held) -> bool {
+        self.is_on
+            && matches!(held.source, Source::Kit | Source::Renewal)
+            && !self.excluded.contains(held.name)
+            && (self.today..=self.today + 335).contains(&held.last_day)
+            && held.last_day < Self::LAST_DAY_OF_CA
+    }
+
+    fn accepts_as_renewed(&self, held: &Held) -> bool {
+        self.today <= held.last_day
+            && [Source::Renewal, Source::Forgery(self.issuer)].contains(&held.source)
+    }
+}
+
+#[tokio::test]
+async fn no_history_gives_an_operator_more_than_the_rules_allow() {
+    let mut renewals = 0;
+    for seed in 0..12 {
+        renewals += Box::pin(run_history(seed)).await;
+    }
+    assert!(renewals > 20, "the histories have only {renewals} renewals");
+}
+
+/// Returns the number of renewals.
+async fn run_history(seed: u64) -> usize {
+    let (mut rng, calendar) = (fastrand::Rng::with_seed(seed), Calendar(machine_time()));
+    let (region, folder) = (region().await, tempfile::tempdir().unwrap());
+    let [kit, impostor, company] = ["Keystead operator CA 1", "Keystead operator CA 1", "Company"]
+        .map(|name| TestCa::new(name, calendar, Judge::LAST_DAY_OF_CA));
+    let trusting = |ca: &TestCa| {
+        let file = folder.path().join("operators.pem");
+        fs::write(&file, format!("{}{}", ca.pem, company.pem)).unwrap();
+        OperatorTrust::load(&file, folder.path())
+    };
+    let (trust, after_replacement) = (trusting(&kit), trusting(&impostor));
+    trust.follow(&region);
+    after_replacement.follow(&region);
+    let mut all = Vec::new();
+    for (name, ca, source) in [
+        ("Alice", &kit, Source::Kit),
+        ("bob", &kit, Source::Kit),
+        ("reader", &kit, Source::Kit),
+        ("bob", &impostor, Source::Impostor),
+        ("carol", &company, Source::Company),
+    ] {
+        let certificate = ca.issue(name, &KeyPair::generate().unwrap(), 365);
+        all.push(Held { certificate, name, source, last_day: 365 });
+    }
+    let (mut judge, mut saved) = (Judge::default(), RenewalRecord::default());
+    for step in 0..80 {
+        let (held, now) = (all[rng.usize(..all.len())].clone(), calendar.day(judge.today));
+        let last_day = (judge.today + 365).min(Judge::LAST_DAY_OF_CA);
+        match if step == 0 { 0 } else { rng.u8(..16) } {
+            0 => {
+                judge.is_on = rng.u8(..4) > 0;
+                judge.issuer += u32::from(!judge.is_on);
+                let switch = operation(Change::SetOperatorRenewal(judge.is_on));
+                region.propose_system_checked(switch).await.unwrap();
+            }
+            1 => {
+                let excluded = !judge.excluded.remove(held.name);
+                judge.excluded.extend(excluded.then_some(held.name));
+                let change = SetOperatorExcluded { name: held.name.to_uppercase(), excluded };
+                region
+                    .propose_system_checked(Operation::SetOperatorExcluded(change))
+                    .await
+                    .unwrap();
+            }
+            2 => {
+                judge.issuer += 1;
+                start_ca_rotation(&region).await.unwrap();
+            }
+            3 if judge.is_on => {
+                let stored = region.view().operators().renewal().operator_issuer.clone().unwrap();
+                let issuer = SigningCa::decrypt(&region, &stored).unwrap();
+                let certificate =
+                    issuer.renew_for_operator(&held.certificate, &kit.facts, now).unwrap();
+                let source = Source::Forgery(judge.issuer);
+                all.push(Held { certificate, name: held.name, source, last_day });
+            }
+            // The clock was ahead, and is corrected.
+            4 => judge.today = judge.today.saturating_sub(rng.u64(..200)),
+            5..=7 => judge.today += rng.u64(..150),
+            _ => {
+                let holder = expiry_of(held.name, held.name == "reader", &held.certificate);
+                let result = trust.renew(&region, &holder, &held.certificate, now).await;
+                assert_eq!(result.is_ok(), judge.renews(&held), "seed {seed}, step {step}");
+                if let Ok(certificate) = result {
+                    assert_eq!(certificate.names, [held.name]);
+                    assert_eq!(certificate.uris == [READER], held.name == "reader");
+                    assert_eq!(certificate.public_key, held.certificate.public_key);
+                    assert_eq!(certificate.expires, calendar.day(last_day));
+                    assert!(!after_replacement.accepts(&certificate, now));
+                    let refusal =
+                        after_replacement.check_renewal(&region.view(), &certificate, now);
+                    assert!(matches!(refusal, Err(RenewalError::Foreign)));
+                    all.push(Held {
+                        certificate,
+                        name: held.name,
+                        source: Source::Renewal,
+                        last_day,
+                    });
+                }
+            }
+        }
+        OperatorTrust::ensure_issuer(&region).await.unwrap();
+        trust.update_copy(&region, &mut saved).await.unwrap();
+        let sealed = trusting(&kit);
+        for held in &all {
+            let answers = [&trust, &sealed]
+                .map(|node| node.accepts(&held.certificate, calendar.day(judge.today)));
+            let expected = [judge.accepts_as_renewed(held); 2];
+            assert_eq!(answers, expected, "seed {seed}, step {step}, {:?}", held.source);
+        }
+    }
+    all.iter().filter(|held| held.source == Source::Renewal).count()
+}
+
+#[tokio::test]
+async fn a_node_serves_a_valid_certificate_after_any_jump_of_its_clock() {
+    let (mut rng, calendar) = (fastrand::Rng::with_seed(1), Calendar(machine_time()));
+    let (region, folder) = (region().await, tempfile::tempdir().unwrap());
+    let (ca, key) =
+        (TestCa::new("Keystead node CA 1", calendar, 3650), KeyPair::generate().unwrap());
+    let start = |installed: &[CertificateFacts], is_on: bool| {
+        let file = folder.path().join("tls.pem");
+        fs::write(&file, format!("{}{}", to_pem(installed), key.serialize_pem())).unwrap();
+        let listener = TlsIdentity::load(&file, &file, &[]).unwrap().served_chain().unwrap();
+        (NodeRenewal::start(folder.path(), is_on, vec![listener.clone()]), listener)
+    };
+    let installed = [ca.issue("a.example", &key, 365)];
+    let (off, _) = start(&installed, false);
+    off.check(&region, calendar.day(0)).await.unwrap();
+    assert!(off.lacks_issuer());
+    let issuer = format!("{}{}", ca.pem, ca.key.serialize_pem());
+    hand_over(folder.path(), &issuer, &to_pem(&installed)).unwrap();
+    off.check(&region, calendar.day(300)).await.unwrap();
+    assert!(!off.lacks_issuer());
+    assert_eq!(
+        fs::read_dir(&folder).unwrap().count(),
+        1,
+        "the key is gone, and nothing is renewed"
+    );
+
+    for _ in 0..60 {
+        let ((node, listener), today) = (start(&installed, true), rng.u64(..5000));
+        let now = calendar.day(today);
+        node.check(&region, now).await.unwrap();
+        let served = listener.validities().remove(0);
+        assert!(served.expires <= ca.facts.expires, "day {today}");
+        if today <= 3650 {
+            let (least, most) = (calendar.day((today + 335).min(3650)), calendar.day(today + 366));
+            assert!(
+                served.begins <= now && (least..=most).contains(&served.expires),
+                "day {today}"
+            );
+            let (sealed, _) = start(&installed, true);
+            assert_eq!(sealed.present(now)[0].expires, served.expires);
+        }
+    }
+
+    let others = ["Company", "Keystead node CA 2"].map(|name| TestCa::new(name, calendar, 3650));
+    for (signer, name) in [(&others[0], "a.example"), (&others[1], "a.example"), (&ca, "b.example")]
+    {
+        let (node, listener) = start(&[signer.issue(name, &key, 10)], true);
+        node.check(&region, calendar.day(400)).await.unwrap();
+        assert_eq!(listener.validities()[0].expires, calendar.day(10), "it was replaced");
+    }
+}

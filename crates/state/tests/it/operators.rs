@@ -2,6 +2,7 @@
 
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::shares;
+use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as Outcome;
 use keystead_state::proto::{self, Reason};
@@ -192,4 +193,65 @@ fn a_state_without_an_exclusion_or_dual_control_lacks_a_revocation() {
     assert!(site.node.view.operators().is_excluded("MALLORY"));
     let revoked = before.revocations_in(&site.node.view).into_iter().map(|one| one.there);
     assert_eq!(Vec::from_iter(revoked), ["rotated", "excluded", "under dual control"]);
+}
+
+fn renewal(change: Change) -> Operation {
+    Operation::ChangeRenewal(proto::ChangeRenewal { change: Some(change) })
+}
+
+fn create_issuer(number: u8) -> Operation {
+    let issuer = proto::WrappedCa { certificate: vec![number], sealed_key: vec![number] };
+    renewal(Change::CreateOperatorIssuer(issuer))
+}
+
+fn renew(name: &str, issuer: u8, previous_expires_ms: u64) -> Operation {
+    let operator =
+        proto::OperatorExpiry { name: name.into(), expires_ms: u64::MAX, ..Default::default() };
+    renewal(Change::RenewOperator(proto::RenewOperator {
+        operator: Some(operator),
+        digest: vec![1; 32],
+        issuer_certificate: vec![issuer],
+        previous_expires_ms,
+    }))
+}
+
+#[test]
+fn renewal_needs_approval_and_outlasts_no_revocation() {
+    let (mut site, refused) = (Site::new(), rejected(Reason::RenewalRefused));
+    let turn_on = || renewal(Change::SetOperatorRenewal(true));
+    assert_eq!(site.alone("system", turn_on()), rejected(Reason::NotApproved));
+    assert_eq!(site.alone("system", create_issuer(1)), refused);
+    assert_eq!(site.approved(turn_on()), done());
+    for operation in
+        [create_issuer(1), create_issuer(2), exclude("bob"), renew("alice", 1, u64::MAX)]
+    {
+        assert_eq!(site.alone("system", operation), done());
+    }
+    let expired = site.node.view.clock().0 - 1;
+    for operation in
+        [renew("alice", 2, u64::MAX), renew("Bob", 1, u64::MAX), renew("alice", 1, expired)]
+    {
+        assert_eq!(site.alone("system", operation), refused);
+    }
+
+    for step in [1, 2] {
+        site.alone("system", Operation::AdvanceAuthority(proto::AdvanceAuthority { step }));
+    }
+    assert_eq!([site.approved(turn(false)), site.approved(turn(true))], [done(), done()]);
+    assert_eq!(site.alone("system", renew("alice", 1, u64::MAX)), refused);
+    assert_eq!(site.alone("system", create_issuer(2)), done());
+
+    let restore = proto::BeginIncarnation { incarnation: 7, ..Default::default() };
+    assert_eq!(site.alone("system", Operation::BeginIncarnation(restore)), done());
+    assert_eq!(site.alone("system", renew("alice", 2, u64::MAX)), refused);
+    assert_eq!(site.alone("system", create_issuer(3)), refused);
+    assert_eq!(site.approved(turn_on()), done());
+    assert_eq!(site.alone("system", create_issuer(3)), done());
+
+    // One operator's renewals do not displace the certificate of another.
+    for _ in 0..70 {
+        assert_eq!(site.alone("system", renew("carol", 3, u64::MAX)), done());
+    }
+    let renewed = &site.node.view.operators().renewal().renewed;
+    assert_eq!((renewed[0].name.as_str(), renewed.len()), ("alice", 65));
 }
