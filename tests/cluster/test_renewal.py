@@ -1,0 +1,147 @@
+"""Certificates renew themselves, and health says in time what renewal cannot do."""
+
+import shutil
+
+import pytest
+from cluster.machine_clock import needs_libfaketime
+from cluster.renewing_site import PASSPHRASE, prepared
+from cryptography import x509
+from support import health, sealing
+from support.certificates import DAY, Authority
+from support.cluster import running
+from support.releases import FIFTH
+from support.remote_operators import Operator, records
+
+pytestmark = needs_libfaketime
+ADMIN = "prod/admin"
+
+
+def test_members_renew_after_a_year_off_and_a_wrong_clock_but_not_after_their_removal():
+    with prepared(size=3) as site:
+        *kept, removed = site.nodes
+        site.stop()
+        site.clock.advance(400 * DAY)
+        site.start().await_renewal()
+        for days in (1000, -1000):
+            site.clock.advance(days * DAY)
+            site.await_renewal()
+        site.settle()
+        kept[0].lead()
+        kept[0].done("cluster", "remove", removed.name)
+        for _ in range(2):
+            site.clock.advance(200 * DAY)
+            site.await_renewal(*kept)
+        assert not site.is_trusted(removed)
+        assert records(kept[0], "RenewNodeCertificate")
+
+
+def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore():
+    with prepared() as site:
+        [node] = site.nodes
+        health.follow(node, health.see(node, "OperatorRenewalOff"))
+        health.see_end(node, "OperatorRenewalOff")
+        site.from_kit("carol", "--reader=carol")
+        assert not site.renews(ADMIN)
+        site.clock.advance(300 * DAY)
+        node.done("operator", "exclude", "carol")
+        assert not site.renews("carol")
+        node.done("operator", "readmit", "carol")
+        for profile in (ADMIN, "carol"):
+            site.wait(lambda profile=profile: site.renews(profile))
+        assert "a reader's" in site.use("carol", "operator", "renewal", "off").stderr
+        assert records(node, "RenewOperatorCertificate")
+
+        node.done("cluster", "rotate-authority")
+        rotated = sealing.tell(node, PASSPHRASE, "root", "rotate", "--passphrase", "--yes")
+        assert rotated.returncode == 0, rotated.stderr
+        # The certificates from the kit have expired by then.
+        site.clock.advance(100 * DAY)
+        site.await_renewal()
+        node.done("backup", "create", site.folder / "backup")
+        sealing.seal_now(node)
+        unsealed = site.use(ADMIN, "unseal")
+        assert unsealed.returncode == 0, unsealed.stderr
+
+        assert node.await_serving().stop() == 0
+        shutil.rmtree(node.data)
+        node.done("backup", "restore", site.folder / "backup", "--yes")
+        site.start().await_renewal()
+        paused = health.see(node, "OperatorRenewalPaused")
+        assert site.use(ADMIN).returncode == 0 and not site.renews(ADMIN)
+        health.follow(node, paused)
+        health.see_end(node, "OperatorRenewalPaused")
+        site.wait(lambda: site.renews(ADMIN))
+
+
+@pytest.mark.release
+def test_a_kit_of_release_0_5_gets_warnings_and_then_turns_renewal_on():
+    with prepared(first_program=FIFTH.program()) as site:
+        [node] = site.nodes
+        health.see(node, "NodeRenewalOff")
+        site.clock.advance(333 * DAY)
+        assert "was not renewed" in site.use(ADMIN).stderr
+        of_node = health.see(node, "CertificateExpires")
+        of_operator = health.see(node, "OperatorCertificateExpires")
+        site.clock.advance(33 * DAY)
+        assert "`sudo keystead health` on that node" in site.use(ADMIN).stderr
+        health.follow(node, of_node, site.take_step)
+        health.see_end(node, "CertificateExpires")
+        said = site.use(ADMIN).stderr
+        assert "operator.crt expired at" in said and "--kit" in said
+        health.follow(node, of_operator, site.take_step)
+        health.see_end(node, "OperatorCertificateExpires")
+
+        site.from_kit("renewing", "--auto-renew", "--hand-over-ca")
+        site.stop()
+        site.install(node)
+        (node.data / "tls-issuer.pem").unlink()
+        site.start()
+        health.see_end(node, "NodeRenewalOff")
+        health.follow(node, health.see(node, "NodeIssuerMissing"), site.take_step)
+        health.see_end(node, "NodeIssuerMissing")
+        site.clock.advance(400 * DAY)
+        site.await_renewal()
+
+
+def test_the_end_of_the_cas_is_announced_a_year_ahead_and_their_successors_overlap():
+    with prepared() as site:
+        [node] = site.nodes
+        assert not health.findings(node, "KitCaExpires")
+        site.clock.advance((3650 - 366) * DAY)
+        first_step = health.see(node, "KitCaExpires")
+        site.clock.advance(200 * DAY)
+        end = x509.load_pem_x509_certificate(site.bundle.read_bytes()).not_valid_after_utc
+        assert f"Renew the certificates before {end.date()}." in site.from_kit("late")
+
+        health.follow(node, first_step, site.take_step)
+        assert site.is_trusted(node)
+        assert [site.use(one).returncode for one in ("late/admin", site.newest / "admin")] == [0, 0]
+        site.bundle.write_bytes((site.newest / "admin/ca.pem").read_bytes())
+        health.follow(node, health.see(node, "KitCaExpires"), site.take_step)
+        site.await_issuers()
+        health.see_end(node, "KitCaExpires")
+        site.clock.advance(500 * DAY)
+        site.await_renewal()
+        assert not health.findings(node, "CaExpires")
+
+
+def test_the_certificates_of_another_ca_get_warnings():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        dave = Operator(cluster, "dave")
+        files = [cluster.folder / f"dave.{ending}" for ending in ("crt", "key")]
+        cluster.operators.issue(dns=["dave"], begins=-300 * DAY, ends=32 * DAY).write(*files)
+        dave.done("status")
+        assert health.see(node, "OperatorCertificateExpires")["Subject"] == "dave"
+        cluster.operators.issue(dns=["dave"], ends=300 * DAY).write(*files)
+        dave.done("status")
+        health.see_end(node, "OperatorCertificateExpires")
+
+        cluster.stop()
+        cluster.operators_file.write_bytes(Authority("ending", ends=DAY).pem)
+        cluster.start()
+        assert "CN=ending" in health.see(node, "CaExpires")["Subject"]
+        cluster.stop()
+        cluster.operators_file.write_bytes(cluster.operators.pem)
+        cluster.start()
+        health.see_end(node, "CaExpires")
