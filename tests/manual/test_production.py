@@ -102,6 +102,10 @@ def test_the_report_is_clean_and_the_kit_brings_the_site_back(site):
     site.replace("drill")
     site.complete_the_report()
     assert "both open the backup" in site.last_output
+    for event in ("AddNodeIssuer", "EnableOperatorRenewal"):
+        assert event in site.on_laptop(f"keystead audit export --operation {event}")
+    for name in NODES:
+        site.run(name, "test ! -e /var/lib/keystead/tls-issuer.pem")
     site.servers.pop("drill").kill()
     # The variables that a user has set for S3 do not redirect the profile.
     for_s3 = "AWS_ENDPOINT_URL=https://s3.example AWS_REGION=us-west-2 AWS_CA_BUNDLE=/tmp/s3-ca.pem"

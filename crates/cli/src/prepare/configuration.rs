@@ -50,7 +50,7 @@ pub fn of_drill(kit: &Kit, host: &str) -> String {
 /// The text ends inside the section `[listen]`.
 fn shared_settings(kit: &Kit, host: &str) -> String {
     let region = &kit.region;
-    let renew = if kit.renews { "renew = true\n" } else { "" };
+    let renew = kit.renews.map(|is_on| format!("renew = {is_on}\n")).unwrap_or_default();
     format!(
         r#"# Written by `keystead cluster prepare`. Check a change with `keystead config check`, then restart
 # the service. All settings: /usr/share/doc/keystead/settings.md

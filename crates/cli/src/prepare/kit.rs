@@ -64,9 +64,8 @@ pub struct Kit {
     pub operator_ca: Authority,
     #[serde(default)]
     succession: Succession,
-    /// Whether the folders have `tls.renew`, and an issuer for it.
-    #[serde(default)]
-    pub renews: bool,
+    /// The setting `tls.renew`. The folders of a kit that began with 0.5.0 do not mention it.
+    pub renews: Option<bool>,
     pub member: MemberSecrets,
     #[serde(default)]
     pub history: KitHistory,
@@ -125,7 +124,7 @@ impl Kit {
             protocols: Protocols::default(),
             certificates: Certificates::Issued(Authority::generate_for_nodes()?),
             succession: Succession::default(),
-            renews: true,
+            renews: Some(true),
             operator_ca: Authority::generate("operator")?,
             history: KitHistory::default(),
             seal_generated_ms: None,
@@ -208,7 +207,7 @@ impl Kit {
     /// Returns the CA from which this machine renews its certificate, if it does.
     pub fn issuer_for(&self, host: &str) -> Result<Option<Secret>> {
         match &self.certificates {
-            Certificates::Issued(ca) if self.renews => {
+            Certificates::Issued(ca) if self.renews == Some(true) => {
                 ca.issuer_for(&self.names_of(host)).map(Some)
             }
             _ => Ok(None),
@@ -241,7 +240,7 @@ impl Kit {
             }
             Removed::AutoRenew => {
                 ensure!(!arguments.renewal.auto_renew, "use --auto-renew or --remove auto-renew");
-                self.renews = false;
+                self.renews = Some(false);
                 Ok(())
             }
             Removed::PreviousCas => {
@@ -329,8 +328,10 @@ impl Kit {
         if let Some(step) = arguments.successor {
             self.succession.take_step(step, node_ca.as_deref_mut(), &mut self.operator_ca)?;
         }
-        arguments.check_handover(node_ca.as_deref(), self.renews)?;
-        self.renews |= arguments.auto_renew;
+        arguments.check_handover(node_ca.as_deref(), self.renews == Some(true))?;
+        if arguments.auto_renew {
+            self.renews = Some(true);
+        }
         Ok(())
     }
 
@@ -352,7 +353,7 @@ impl Kit {
         self.buckets.audit = None;
         self.certificates = Certificates::Issued(Authority::generate("drill")?);
         self.operator_ca = Authority::generate("drill operator")?;
-        (self.succession, self.renews) = (Succession::default(), false);
+        (self.succession, self.renews) = (Succession::default(), None);
         Ok(())
     }
 }

@@ -151,7 +151,7 @@ fn warnings(kit: &Kit) -> Vec<&'static str> {
 
 fn renewal_summary(kit: &Kit) -> Result<String> {
     let day = kit.operator_ca.last_day_of_certificates()?;
-    let renews = kit.renews && !kit.operator_ca.expires_soon();
+    let renews = kit.renews == Some(true) && !kit.operator_ca.expires_soon();
     Ok(match &kit.certificates {
         Certificates::Issued(ca) if renews && !ca.expires_soon() => {
             format!(

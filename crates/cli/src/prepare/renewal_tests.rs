@@ -3,11 +3,12 @@
 use clap::Parser;
 use keystead_lifecycle::renewal::{SigningCa, to_pem};
 use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use keystead_types::UnixMillis;
 
 use super::PrepareArguments;
 use super::authority::Authority;
 use super::kit::{Certificates, Kit};
-use crate::prepared::certificates::verify;
+use crate::prepared::certificates::{ensure_key_matches, renew_if_expired, verify};
 
 const HOST: &str = "a.example";
 
@@ -89,5 +90,22 @@ fn a_successor_overlaps_with_its_ca_and_a_replacement_does_not() {
         for trusted in [kit.ca(), kit.operator_cas()] {
             assert_eq!(CertificateFacts::from_pem(trusted.as_bytes()).len(), 1, "{ending}");
         }
+    }
+}
+
+#[test]
+fn the_expired_certificate_of_an_old_folder_is_renewed_if_it_is_genuine() {
+    let (ca, names) = (Authority::generate("node").unwrap(), [HOST.to_owned()]);
+    let (issuer, own) = (ca.issuer_for(&names).unwrap(), ca.issue_for_node(&names).unwrap());
+    let facts = CertificateFacts::from_pem(own.certificate.as_bytes()).remove(0);
+    let long_ago = UnixMillis(machine_time().0 - 7 * 365 * UnixMillis::DAY_MS);
+    let stranger = Authority::generate("node").unwrap().issuer_for(&names).unwrap();
+    for (signer, is_genuine) in [(&issuer, true), (&stranger, false)] {
+        let signer = SigningCa::from_pem(signer.0.as_bytes()).unwrap();
+        let mut chain = to_pem(&signer.renew_for_node(&facts, long_ago).unwrap()[..1]);
+        verify(&chain, ca.certificate(), &names).unwrap_err();
+        renew_if_expired(&mut chain, &issuer.0, ca.certificate()).unwrap();
+        assert_eq!(verify(&chain, ca.certificate(), &names).is_ok(), is_genuine);
+        ensure_key_matches(&chain, &own.key.0).unwrap();
     }
 }
