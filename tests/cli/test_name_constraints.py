@@ -13,7 +13,10 @@ from support.node import binary, clean_environment
 
 PASSPHRASE = "open sesame, please"
 MACHINES = "a.example", "10.0.0.3"
-NAMES = {"dns": ["a.example", "aa.example", "example"], "addresses": ["10.0.0.3", "10.0.0.4", "::1"]}
+NAMES = {
+    "dns": ["a.example", "aa.example", "example"],
+    "addresses": ["10.0.0.3", "10.0.0.4", "::1"],
+}
 JUDGES = pathlib.Path(__file__).with_name("chain_judges")
 CA = "prod/admin/ca.pem"
 
@@ -41,7 +44,7 @@ def folder(tmp_path_factory):
 @pytest.mark.parametrize(
     "judge",
     [
-        ["sh", "-c", 'for f; do openssl verify -CAfile "$0" -untrusted $f <$f >&2 && echo $f; done'],
+        ["sh", "-c", 'for f; do openssl verify -CAfile "$0" -untrusted $f $f >&2 && echo $f; done'],
         pytest.param(["go", "run", JUDGES / "judge.go"], marks=pytest.mark.sdk),
         pytest.param(["java", JUDGES / "Judge.java"], marks=pytest.mark.sdk),
     ],

@@ -103,7 +103,7 @@ def test_the_report_is_clean_and_the_kit_brings_the_site_back(site):
     site.complete_the_report()
     assert "both open the backup" in site.last_output
     for event in ("AddNodeIssuer", "EnableOperatorRenewal"):
-        assert event in site.on_laptop(f"keystead audit export --operation {event}")
+        assert event in site.on_laptop(f"keystead audit search --operation {event}")
     for name in NODES:
         site.run(name, "test ! -e /var/lib/keystead/tls-issuer.pem")
     site.servers.pop("drill").kill()
