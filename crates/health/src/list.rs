@@ -148,9 +148,9 @@ conditions! {
     // The certificates of nodes, operators and CAs.
 
     /// A certificate that the node serves expires soon, or has expired.
-    CertificateExpires: Warning, Member, "docs/recover/expired-certificate.md";
+    CertificateExpires: Warning, Member, "docs/recover/expired-certificate.md", "KeysteadCertificateExpires";
     /// A CA that the node uses expires soon, or has expired.
-    CaExpires: Warning, Member, "docs/operate/monitoring.md#expiry";
+    CaExpires: Warning, Member, "docs/operate/monitoring.md#expiry", "KeysteadCaExpires";
     /// A CA of the recovery kit ends within a year, and needs a successor.
     KitCaExpires: Warning, Cluster, "docs/operate/renewal.md#give-the-cas-successors";
     /// The node does not renew its certificate from the recovery kit.
@@ -175,8 +175,6 @@ conditions! {
         "KeysteadAuditNearLimit";
     /// The node may not drop audit records when its disk is full.
     DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
-
-    // Clients and gateways.
 
     // What else expires.
 
