@@ -22,6 +22,8 @@ use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
 /// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
 const WATERMARK_FILE: &str = "promised";
+/// RocksDB's file that names the manifest, which lists all other files.
+const CURRENT_FILE: &str = "CURRENT";
 const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
 const INFO_LOG_BYTES: usize = 8 << 20;
@@ -51,6 +53,11 @@ impl RocksStore {
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
         std::fs::create_dir_all(path).map_err(|error| failed(error.to_string()))?;
+        // RocksDB would create an empty database here, and then delete the files of the old one.
+        if has_lost_current_file(path).map_err(|error| failed(error.to_string()))? {
+            let reason = format!("its file {CURRENT_FILE} is missing");
+            return Err(OpenError::Damaged { path: path.to_owned(), reason });
+        }
         // The default column family stays empty. But the write-ahead log takes disk space in advance
         // for the largest memtable of any family, and RocksDB's own default is twice ours.
         let names = Column::ALL.map(Column::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
@@ -247,6 +254,24 @@ fn open_error(path: &Path, error: &rocksdb::Error) -> OpenError {
         // RocksDB has no specific error code for a lock that is already held.
         rocksdb::ErrorKind::IOError if reason.contains("/LOCK") => OpenError::InUse(path),
         rocksdb::ErrorKind::Corruption => OpenError::Damaged { path, reason },
+        _ if has_lost_manifest(&path) || has_lost_current_file(&path).unwrap_or(false) => {
+            OpenError::Damaged { path, reason }
+        }
         _ => OpenError::Io { path, reason },
     }
+}
+
+/// A new database gets this file before any data, so an interrupted creation is no loss.
+fn has_lost_current_file(path: &Path) -> io::Result<bool> {
+    for entry in std::fs::read_dir(path)? {
+        if entry?.path().extension().is_some_and(|kind| kind == "sst" || kind == "log") {
+            return Ok(!path.join(CURRENT_FILE).try_exists()?);
+        }
+    }
+    Ok(false)
+}
+
+fn has_lost_manifest(path: &Path) -> bool {
+    std::fs::read_to_string(path.join(CURRENT_FILE))
+        .is_ok_and(|name| matches!(path.join(name.trim_end()).try_exists(), Ok(false)))
 }

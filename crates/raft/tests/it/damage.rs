@@ -132,6 +132,29 @@ async fn truncated_files_are_detected_at_start() {
     }
 }
 
+#[test]
+fn a_missing_file_is_damage_and_costs_no_other_file() {
+    for kind in ["CURRENT", "MANIFEST"] {
+        let folder = TempDir::new().unwrap();
+        let (path, kept) = (folder.path().join("db"), folder.path().join("kept"));
+        let (store, mut batch) = (RocksStore::open(&path).unwrap(), Batch::default());
+        batch.put(Column::State, [1_u8], vec![2]);
+        store.write(batch).unwrap();
+        store.close().unwrap();
+        let files = Vec::from_iter(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        let lost = largest_file_matching(&files, kind);
+        fs::rename(lost, &kept).unwrap();
+        for refused in
+            [RocksStore::open_read_only(&path), RocksStore::open(&path), RocksStore::open(&path)]
+        {
+            assert!(matches!(refused, Err(OpenError::Damaged { .. })), "{kind}: {refused:?}");
+        }
+        fs::rename(&kept, lost).unwrap();
+        let store = RocksStore::open(&path).unwrap();
+        assert_eq!(store.get(Column::State, &[1]).unwrap(), Some(vec![2]));
+    }
+}
+
 /// A truncated MANIFEST lacks the last table files, and the write-ahead logs with their data are
 /// already removed.
 #[test]
