@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_types::NodeId;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-/// An act waits this long for its record. A node whose disk hangs may never see it applied.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// A longer round of calls means that this node stood still, which says nothing about the others.
 const MAX_ROUND: Duration = Duration::from_secs(30);
 
@@ -21,12 +19,14 @@ pub enum HealingAct {
     HandOver { leader: (NodeId, String), term: u64 },
 }
 
+type Recording = BoxFuture<'static, Result<(), String>>;
+
 #[derive(Clone)]
 pub struct HealingOptions {
     /// A voter that has been silent for this long loses its vote to a successor.
     pub dead_after: Duration,
     /// Records an act before it begins, so that a power cut leaves no act without a record.
-    pub record: Arc<dyn Fn(HealingAct) -> BoxFuture<'static, ()> + Send + Sync>,
+    pub record: Arc<dyn Fn(HealingAct) -> Recording + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -60,15 +60,14 @@ impl Healer {
         self.lock().silences.get(&id).copied().unwrap_or_default()
     }
 
-    /// Records an act, unless it is another attempt at the last one.
-    pub(crate) async fn record(&self, act: HealingAct) {
-        let last = self.lock().last_act.replace(act.clone());
-        if let Some(options) = self.options.get()
-            && last.as_ref() != Some(&act)
-        {
-            // The task goes on after the timeout, and reports its own failure.
-            let _ = timeout(RECORD_TIMEOUT, tokio::spawn((options.record)(act))).await;
+    /// Records an act, unless it is another attempt at the last one that was recorded.
+    pub(crate) async fn record(&self, act: HealingAct) -> Result<(), String> {
+        let is_recorded = self.lock().last_act.as_ref() == Some(&act);
+        if let Some(options) = self.options.get().filter(|_| !is_recorded) {
+            (options.record)(act.clone()).await?;
+            self.lock().last_act = Some(act);
         }
+        Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -78,7 +77,24 @@ impl Healer {
 
 #[cfg(test)]
 mod tests {
+    use futures::{FutureExt, future};
+
     use super::*;
+
+    #[test]
+    fn a_record_is_tried_until_it_is_written_once() {
+        let results = Mutex::new(vec![Ok(()), Err("full".to_owned()), Err("full".to_owned())]);
+        let record = Arc::new(move |_: HealingAct| {
+            future::ready(results.lock().unwrap().pop().unwrap()).boxed()
+        });
+        let (healer, options) =
+            (Healer::default(), HealingOptions { dead_after: MAX_ROUND, record });
+        healer.options.get_or_init(|| options);
+        for is_written in [false, false, true, true] {
+            let act = HealingAct::ConfirmDamagedMember { member: (NodeId(1), "a".to_owned()) };
+            assert_eq!(healer.record(act).now_or_never().unwrap().is_ok(), is_written);
+        }
+    }
 
     #[test]
     fn silence_counts_only_while_this_node_runs_and_reaches_a_majority() {

@@ -70,6 +70,15 @@ impl History {
         kept[kept.len().saturating_sub(MAX_SHOWN)..].iter().chain(last).copied().collect()
     }
 
+    /// Whether a landmark shows that this node has the entry. A snapshot leaves a gap in the
+    /// landmarks, so an entry that contradicts none of them may still be missing.
+    pub(crate) fn includes(&self, entry: LogId) -> bool {
+        let Landmarks { kept, last } = &*self.lock();
+        kept.iter()
+            .chain(last)
+            .any(|own| own.log_id.leader_id == entry.leader_id && own.log_id.index >= entry.index)
+    }
+
     /// Whether one of these entries cannot be in a log with the entries that this node has applied.
     pub(crate) fn contradicts(&self, entries: impl IntoIterator<Item = Landmark>) -> bool {
         let Landmarks { kept, last } = &*self.lock();
@@ -169,6 +178,16 @@ mod tests {
             applied = Some(entry.log_id);
         }
         History::load(&store, applied).unwrap()
+    }
+
+    #[test]
+    fn a_member_that_began_with_a_snapshot_vouches_for_no_earlier_leader() {
+        let entry = |term, index| Landmark::new(index, (term, 1), None);
+        let log = [entry(1, 0), entry(1, 1), entry(1, 2), entry(2, 3), entry(2, 4)];
+        let (whole, late, lost) = (history_of(&log), history_of(&log[4..]), entry(1, 3));
+        assert!(log.iter().all(|one| whole.includes(one.log_id)));
+        assert!(!whole.includes(lost.log_id) && !whole.includes(entry(2, 5).log_id));
+        assert!(!late.contradicts([lost]) && !late.includes(lost.log_id));
     }
 
     #[test]

@@ -17,8 +17,8 @@ pub fn enable_healing(region: &Arc<RegionServer>, dead_after: Duration) {
     region.node().enable_healing(HealingOptions { dead_after, record });
 }
 
-async fn record_act(region: Weak<RegionServer>, act: HealingAct) {
-    let Some(region) = region.upgrade() else { return };
+async fn record_act(region: Weak<RegionServer>, act: HealingAct) -> Result<(), String> {
+    let region = region.upgrade().ok_or("the node is stopping")?;
     let (name, details) = match act {
         HealingAct::PassVote { dead, successor: (id, name) } => {
             let details = about(dead).text_if_any("successorNodeId", &id.to_string());
@@ -30,9 +30,7 @@ async fn record_act(region: Weak<RegionServer>, act: HealingAct) {
         }
     };
     let event = Event::of_node(name, region.name(), clock::now(), details);
-    if let Err(error) = region.replicate(event).await {
-        tracing::error!(%error, "an event is not in the audit trail");
-    }
+    region.replicate(event).await.map_err(|error| error.to_string())
 }
 
 fn about((id, name): (NodeId, String)) -> Parameters {

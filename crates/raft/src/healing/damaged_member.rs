@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures::future::{self, BoxFuture};
 
 use crate::healer::HealingAct;
-use crate::landmark::Landmark;
 use crate::log::acknowledged_entry;
 use crate::member_claim::MemberClaim;
 use crate::node::Node;
@@ -14,7 +13,7 @@ use crate::requests::Unavailable;
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a damaged member must keep its database. The texts are for that member's log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotConfirmed {
     #[error("it belongs to another cluster or timeline")]
     OtherTimeline,
@@ -26,8 +25,10 @@ pub enum NotConfirmed {
     NotAMember,
     #[error("a node with this node's id is running, so this one is a clone")]
     StillRunning,
-    #[error("the cluster lacks the last log entry of this node, and may have been rolled back")]
+    #[error("it does not know the last log entry of this node, and may have been rolled back")]
     OtherHistory,
+    #[error("it cannot write the audit record: {0}")]
+    NotRecorded(String),
 }
 
 impl Node {
@@ -45,7 +46,7 @@ impl Node {
             let deadline = core.clock.monotonic() + BARRIER_TIMEOUT;
             let (view, is_running) =
                 future::join(self.strict_barrier(deadline), self.is_reachable(claim.node)).await;
-            let applied_index = view?.applied_index();
+            view?;
             if !core.may_heal() {
                 return Err(NotConfirmed::HealingOff);
             }
@@ -59,13 +60,11 @@ impl Node {
             // The entry may never have been committed. But a rollback of the others looks the same.
             let last =
                 acknowledged_entry(&claim.watermark).map_err(|_| NotConfirmed::OtherHistory)?;
-            if let Some(last) = last.map(Landmark::of_log_id)
-                && (last.index() > applied_index || core.contradicts(&[last]).await)
-            {
+            if last.is_some_and(|last| !core.history.includes(last)) {
                 return Err(NotConfirmed::OtherHistory);
             }
-            core.healer.record(HealingAct::ConfirmDamagedMember { member }).await;
-            Ok(())
+            let act = HealingAct::ConfirmDamagedMember { member };
+            core.healer.record(act).await.map_err(NotConfirmed::NotRecorded)
         })
     }
 }

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_types::NodeId;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::healer::HealingAct;
 use crate::node_core::Core;
 
 /// A disk hangs if one sync of the log takes this long.
 pub const HUNG_DISK_AFTER: Duration = Duration::from_secs(10);
+/// The others may commit the record of a handover, although this node never sees it applied.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Core {
@@ -22,7 +24,11 @@ impl Core {
             let Some(heir) = self.choose_heir(last_index) else { continue };
             tracing::warn!(node = %heir, "the disk of this leader hangs, so it hands over");
             let leader = self.id_and_name(self.node_id);
-            self.healer.record(HealingAct::HandOver { leader, term }).await;
+            // A handover changes no member and no data, so it goes on without its record.
+            let recording = self.healer.record(HealingAct::HandOver { leader, term });
+            if let Ok(Err(error)) = timeout(RECORD_TIMEOUT, recording).await {
+                tracing::error!(%error, "an event is not in the audit trail");
+            }
             // This node cannot store the next vote, so it will not see the end of the transfer.
             if self.raft.trigger().transfer_leader(heir.0).await.is_err() {
                 return;

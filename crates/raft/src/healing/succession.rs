@@ -53,8 +53,11 @@ impl Core {
         {
             return Err(change_in_progress());
         }
+        let act = HealingAct::PassVote { dead: dead.clone(), successor: successor.clone() };
+        if let Err(error) = self.healer.record(act).await {
+            return refused(format!("the leader cannot write the audit record: {error}"));
+        }
         tracing::warn!(dead = %dead.1, successor = %successor.1, "passing the vote of a dead member to its successor");
-        self.healer.record(HealingAct::PassVote { dead, successor }).await;
         self.promote_in_place_of(id, Some(silent)).await
     }
 

@@ -37,7 +37,7 @@ impl Site {
         let kept = Arc::clone(&records);
         let record = Arc::new(move |act: HealingAct| {
             kept.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), act));
-            future::ready(()).boxed()
+            future::ok::<(), String>(()).boxed()
         });
         let options = HealingOptions { dead_after: DEAD_AFTER, record };
         world.cluster.healing.get_or_init(|| options);
