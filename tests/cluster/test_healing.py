@@ -165,6 +165,9 @@ def test_a_leader_whose_syncs_hang_hands_over():
         eventually(lambda: any(other.leads for other in others), SETTLE_SECONDS, node.last_words)
         others[0].client().disable_key(KeyId=key)
         assert health.see(node, "DiskHangs", asked=others[0])["Member"] == node.name
+        assert health.findings(node, "DiskHangs")
+        assert "DiskHangs" in str(health.diagnosis(node)["Health"])
+        eventually(lambda: node.leadership().get("is_leader") == 0, SETTLE_SECONDS, node.last_words)
         # On a busy machine, an election may come first.
         has_handed_over = node.logged("the disk of this leader hangs")
 

@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use crate::divergence::Comparison;
 use crate::fork::Fork;
+use crate::healing::HUNG_DISK_AFTER;
 use crate::member::Member;
 use crate::node::Node;
 use crate::peer::ClusterIdentity;
@@ -66,6 +67,10 @@ impl Node {
     pub fn status(&self) -> Status {
         let core = &self.core;
         let members = self.members();
+        // Raft reports nothing new while it waits to store its vote for the next leader.
+        let is_deposed = core.is_leader()
+            && self.pending_sync_time() >= HUNG_DISK_AFTER
+            && core.log.vote().is_some_and(|vote| vote.leader_id.node_id != core.node_id.0);
         let watch = core.raft.metrics();
         let metrics = watch.borrow_watched();
         Status {
@@ -75,11 +80,12 @@ impl Node {
                 ServerState::Learner => Role::Learner,
                 ServerState::Follower => Role::Follower,
                 ServerState::Candidate => Role::Candidate,
+                ServerState::Leader if is_deposed => Role::Follower,
                 ServerState::Leader => Role::Leader,
                 ServerState::Shutdown => Role::Stopping,
             },
             term: metrics.current_term,
-            leader: metrics.current_leader.map(NodeId),
+            leader: metrics.current_leader.filter(|_| !is_deposed).map(NodeId),
             last_log_index: metrics.last_log_index,
             applied_index: core.view_publisher.applied_index(),
             snapshot: core.snapshots.current_digest(),
