@@ -112,6 +112,21 @@ def test_a_member_with_a_zeroed_manifest_joins_under_a_new_id(healing):
     health.see_end(node, "DataSetAside")
 
 
+def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(healing):
+    node = healing.followers[0]
+    key, remembered = new_key(node), node.data / "remembered-seeds"
+    node.own = {"cluster": {"seeds": [node.peers]}}
+    assert node.stop() == 0
+    remembered.unlink(missing_ok=True)
+    node.configure().start()
+    eventually(remembered.exists, SETTLE_SECONDS, node.last_words)
+    manifest, _ = zero_manifest(node)
+    manifest.unlink()
+    node.start()
+    await_voters(healing.nodes)
+    node.client().encrypt(KeyId=key, Plaintext=b"healed")
+
+
 def test_a_damaged_member_waits_for_a_quorum(healing):
     node, other = healing.followers
     manifest, _ = zero_manifest(node)

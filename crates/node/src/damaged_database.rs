@@ -15,6 +15,7 @@ use keystead_raft::{NodeMetadataError, OpenError};
 use keystead_region::error::RegionError;
 use keystead_server::Readiness;
 
+use crate::remembered_seeds::all_seeds;
 use crate::setup::read_join_credential;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,6 +24,7 @@ const MAX_SET_ASIDE: usize = 3;
 
 pub(crate) struct DamagedDatabase<'a> {
     config: &'a Config,
+    seeds: Vec<String>,
     secret: JoinSecret,
     damage: String,
 }
@@ -31,9 +33,10 @@ impl<'a> DamagedDatabase<'a> {
     /// Returns `None` unless damage has ended the start of a node that may heal, and could join again.
     pub(crate) fn behind(error: &anyhow::Error, config: &'a Config) -> Option<Self> {
         let cluster = &config.cluster;
-        let has_others = config.member_addr.is_some()
-            && cluster.seeds.iter().any(|seed| Some(seed) != cluster.advertise.as_ref());
-        if !(cluster.heals && has_others && is_damage(error.downcast_ref()?)) {
+        let mut seeds = all_seeds(config);
+        seeds.retain(|seed| Some(seed) != cluster.advertise.as_ref());
+        let has_others = config.member_addr.is_some() && !seeds.is_empty();
+        if !(cluster.heals && has_others && is_damage(error.downcast_ref::<RegionError>()?)) {
             return None;
         }
         // A database that is damaged in part may still say that it has forked or was rolled back.
@@ -43,7 +46,7 @@ impl<'a> DamagedDatabase<'a> {
             return None;
         }
         let secret = read_join_credential(cluster.join_secret_file.as_deref()?).ok()?.secret;
-        (!secret.is_token()).then(|| Self { config, secret, damage: format!("{error:#}") })
+        (!secret.is_token()).then(|| Self { config, seeds, secret, damage: format!("{error:#}") })
     }
 
     /// Returns when the data is aside. The caller must have opened the admin socket, whose lock keeps
@@ -65,7 +68,7 @@ impl<'a> DamagedDatabase<'a> {
     }
 
     async fn confirm(&self) -> Result<()> {
-        let Config { name, data_dir, cluster, .. } = self.config;
+        let Config { name, data_dir, .. } = self.config;
         let mut earlier = damaged_data(data_dir)?;
         // A power cut may have left a directory without a database.
         earlier.retain(|folder| folder.join(DATABASE_DIR).exists());
@@ -75,16 +78,13 @@ impl<'a> DamagedDatabase<'a> {
             data_dir.display()
         );
         let claim = read_member_claim(name, data_dir).context("read this node's certificate")?;
-        let mut seeds = cluster.seeds.clone();
-        seeds.retain(|seed| Some(seed) != cluster.advertise.as_ref());
         let mut refusals = Vec::new();
-        for seed in resolve_addresses(&seeds).await {
+        for seed in resolve_addresses(&self.seeds).await {
             match ask_for_confirmation(&seed, &self.secret, &claim).await {
                 Ok(()) => return Ok(()),
                 Err(error) => refusals.push(format!("{seed}: {error}")),
             }
         }
-        ensure!(!refusals.is_empty(), "no name in cluster.seeds has an address");
         bail!("no member has confirmed it ({})", refusals.join("; "))
     }
 }

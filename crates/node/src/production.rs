@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::admin_listeners::AdminListeners;
 use crate::audit::open_audit;
 use crate::damaged_database::DamagedDatabase;
+use crate::remembered_seeds;
 use crate::renewals::Renewals;
 use crate::serve::{self, RunningRegions};
 use crate::setup::{load_kmip_tls, load_operator_tls, load_tls};
@@ -118,9 +119,10 @@ async fn run_node(
         serve::start_monitoring_listener(config.monitoring_addr, false, reported, exporters)
             .await?;
 
+    let with_all_seeds = remembered_seeds::add_after_damage(config);
     let mut has_admin_socket = false;
     let starting = async {
-        let mut node = StartingNode::new(config, config_file, audit.clone(), peers)?;
+        let mut node = StartingNode::new(&with_all_seeds, config_file, audit.clone(), peers)?;
         let joining = StartStep::Joining.run(&clients, node.join_or_bootstrap().boxed()).boxed();
         let bootstraps = match &operators {
             Some(operators) => StartStep::Joining.run(operators.listener(), joining).await?,
@@ -175,7 +177,10 @@ async fn run_node(
     );
     tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), settings));
     if peers.is_some() {
-        let seeds = config.cluster.seeds.clone();
+        if config.cluster.heals {
+            remembered_seeds::keep_current(config, region.server.clone());
+        }
+        let seeds = with_all_seeds.cluster.seeds.clone();
         tokio::spawn(async move {
             cluster::enrol_until_removed(&region.server, &region.enrolment, &seeds).await
         });

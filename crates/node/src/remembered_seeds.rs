@@ -1,0 +1,73 @@
+//! The addresses of the other members, in a file beside the database. A node that heals needs them
+//! once all machines in `cluster.seeds` have been replaced.
+//!
+//! They are only hints: whoever answers must prove the join secret.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_audit_store::replace_file;
+use keystead_config::Config;
+use keystead_lifecycle::recovery::damaged_data;
+use keystead_region::region::RegionServer;
+
+const FILE_NAME: &str = "remembered-seeds";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The file counts only with the addresses that were configured when it was written. So a copy of
+/// the data directory that was given other addresses does not call the original cluster.
+fn first_line(config: &Config) -> String {
+    let own = config.cluster.advertise.as_deref().unwrap_or_default();
+    format!("# advertise={own} seeds={}\n", config.cluster.seeds.join(","))
+}
+
+/// Returns the remembered addresses, and then the other seeds of the configuration.
+pub(crate) fn all_seeds(config: &Config) -> Vec<String> {
+    let text = std::fs::read_to_string(config.data_dir.join(FILE_NAME)).unwrap_or_default();
+    let lines = text.strip_prefix(first_line(config).as_str()).unwrap_or_default().lines();
+    let mut seeds = Vec::from_iter(lines.map(str::to_owned));
+    for seed in &config.cluster.seeds {
+        if !seeds.contains(seed) {
+            seeds.push(seed.clone());
+        }
+    }
+    seeds
+}
+
+/// Adds the remembered addresses to the seeds of a node that has set a damaged database aside.
+pub(crate) fn add_after_damage(config: &Config) -> Config {
+    let mut extended = config.clone();
+    if config.cluster.heals && damaged_data(&config.data_dir).is_ok_and(|all| !all.is_empty()) {
+        extended.cluster.seeds = all_seeds(config);
+    }
+    extended
+}
+
+/// Starts the task that keeps the file current. `config` must have only the configured seeds.
+pub(crate) fn keep_current(config: &Config, region: Arc<RegionServer>) {
+    let (path, heading) = (config.data_dir.join(FILE_NAME), first_line(config));
+    tokio::spawn(async move {
+        let mut written = None;
+        loop {
+            if let Some(addresses) = other_addresses(&region)
+                && written.as_ref() != Some(&addresses)
+            {
+                let (path, text) = (path.clone(), format!("{heading}{addresses}"));
+                let write = move || replace_file(&path, text.as_bytes());
+                match tokio::task::spawn_blocking(write).await {
+                    Ok(Ok(())) => written = Some(addresses),
+                    failure => tracing::debug!(?failure, "the seeds were not saved"),
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    });
+}
+
+/// Returns one address in each line, or `None` while a new node knows only former members.
+fn other_addresses(region: &RegionServer) -> Option<String> {
+    let (own, members) = (region.node().id(), region.node().members());
+    let others = members.iter().filter(|one| one.id != own);
+    let lines = others.flat_map(|one| [one.member.address.as_str(), "\n"]);
+    members.iter().any(|one| one.id == own).then(|| lines.collect())
+}
