@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use keystead_region::region::RegionServer;
 use keystead_state::SETUP_VERSION;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{MachineRecord, RecordMachine};
+use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
