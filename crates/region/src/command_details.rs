@@ -1,6 +1,7 @@
 //! Describes the commands of operators and nodes for the audit trail.
 
 use keystead_audit::Parameters;
+use keystead_crypto::digest::sha256;
 use keystead_state::proto::SealedRootRecord;
 use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::command::Operation;
@@ -65,7 +66,7 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
                 details.text_if_any("ca", &new.root).text_list("names", &new.names)
             }
             Change::RenewOperator(new) => details
-                .text_if_any("fingerprint", &lower_hex(&new.digest))
+                .text_if_any("fingerprint", &lower_hex(&sha256(&new.certificate)))
                 .text_if_any("expires", &UnixMillis(new.operator.as_ref()?.expires_ms).to_string()),
             _ => return None,
         },

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use keystead_crypto::digest::sha256;
 use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -15,7 +14,7 @@ use keystead_types::UnixMillis;
 use prost::Message;
 
 use super::error::RenewalError;
-use super::rules::{Rounds, is_copy, is_due, may_propose, operation, save};
+use super::rules::{LIFETIME_MS, Rounds, is_copy, is_due, may_propose, operation, save};
 use super::signing::{OPERATOR_ISSUER, SigningCa, key_id};
 
 /// A sealed node cannot read its state, so this file has the public part of the record.
@@ -125,10 +124,13 @@ impl OperatorTrust {
         let origin = self.check_renewal(&view, old, now)?;
         let issuer = view.operators().renewal().operator_issuer.as_ref();
         let issuer = issuer.ok_or(RenewalError::NoIssuer)?;
-        let new = SigningCa::decrypt(region, issuer)?.renew_for_operator(old, origin, now)?;
+        let new = match recent_renewal(view.operators().renewal(), old, origin, now) {
+            Some(recent) => recent,
+            None => SigningCa::decrypt(region, issuer)?.renew_for_operator(old, origin, now)?,
+        };
         let renewal = RenewOperator {
             operator: Some(OperatorExpiry { expires_ms: new.expires.0, ..holder.clone() }),
-            digest: sha256(&new.der).to_vec(),
+            certificate: new.der.to_vec(),
             issuer_certificate: issuer.certificate.clone(),
             previous_expires_ms: old.expires.0,
         };
@@ -210,6 +212,23 @@ impl OperatorTrust {
 }
 
 fn is_recorded(record: &RenewalRecord, certificate: &CertificateFacts) -> bool {
-    let digest = sha256(&certificate.der);
-    record.renewed.iter().any(|one| one.digest == digest)
+    record.renewed.iter().any(|one| one.certificate[..] == certificate.der[..])
+}
+
+/// Copies of a profile share one renewal. Otherwise a job that always starts from the same copy
+/// would displace the records of all other certificates with its name.
+fn recent_renewal(
+    record: &RenewalRecord,
+    old: &CertificateFacts,
+    origin: &CertificateFacts,
+    now: UnixMillis,
+) -> Option<CertificateFacts> {
+    let later = record.renewed.iter().filter(|one| one.expires_ms > old.expires.0);
+    later.filter_map(|one| CertificateFacts::parse(&one.certificate)).find(|new| {
+        (&new.public_key, &new.names, &new.uris) == (&old.public_key, &old.names, &old.uris)
+            && new.unit == key_id(origin)
+            && (!is_due(new, now) || new.expires == origin.expires)
+            // A longer one was made while the clock was ahead.
+            && new.expires <= now.plus(LIFETIME_MS)
+    })
 }

@@ -188,7 +188,13 @@ async fn run_history(seed: u64) -> usize {
                     assert_eq!(certificate.names, [held.name]);
                     assert_eq!(certificate.uris == [READER], held.name == "reader");
                     assert_eq!(certificate.public_key, held.certificate.public_key);
-                    assert_eq!(certificate.expires, calendar.day(last_day));
+                    let last_day = (last_day - 29..=last_day)
+                        .find(|day| calendar.day(*day) == certificate.expires)
+                        .expect("a renewal is at most 29 days old");
+                    let count = || region.view().operators().renewal().renewed.len();
+                    let before = count();
+                    trust.renew(&region, &holder, &held.certificate, now).await.unwrap();
+                    assert_eq!(count(), before, "a copy of the profile has added a record");
                     assert!(!after_replacement.accepts(&certificate, now));
                     let refusal =
                         after_replacement.check_renewal(&region.view(), &certificate, now);

@@ -11,7 +11,7 @@ use crate::view::View;
 
 const MAX_NODE_ISSUERS: usize = 128;
 const MAX_EXPIRIES: usize = 1000;
-const MAX_RENEWED: usize = 4096;
+const MAX_RENEWED: usize = 2048;
 /// One operator cannot take the room of the others.
 const MAX_RENEWED_PER_NAME: usize = 64;
 
@@ -72,6 +72,7 @@ fn renew_operator(
     }
     // The clock may yet be set back over a leap.
     record.renewed.retain(|one| one.expires_ms >= view.certain_clock().0);
+    record.renewed.retain(|one| one.certificate != op.certificate);
     let is_own = |one: &RenewedCertificate| one.name == operator.name;
     if record.renewed.iter().filter(|one| is_own(one)).count() >= MAX_RENEWED_PER_NAME
         && let Some(oldest) = record.renewed.iter().position(is_own)
@@ -80,7 +81,7 @@ fn renew_operator(
     }
     let renewed = RenewedCertificate {
         name: operator.name.clone(),
-        digest: op.digest.clone(),
+        certificate: op.certificate.clone(),
         expires_ms: operator.expires_ms,
     };
     push_within(&mut record.renewed, renewed, MAX_RENEWED);

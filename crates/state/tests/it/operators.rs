@@ -209,7 +209,7 @@ fn renew(name: &str, issuer: u8, previous_expires_ms: u64) -> Operation {
         proto::OperatorExpiry { name: name.into(), expires_ms: u64::MAX, ..Default::default() };
     renewal(Change::RenewOperator(proto::RenewOperator {
         operator: Some(operator),
-        digest: vec![1; 32],
+        certificate: format!("{name} {previous_expires_ms}").into_bytes(),
         issuer_certificate: vec![issuer],
         previous_expires_ms,
     }))
@@ -249,8 +249,8 @@ fn renewal_needs_approval_and_outlasts_no_revocation() {
     assert_eq!(site.alone("system", create_issuer(3)), done());
 
     // One operator's renewals do not displace the certificate of another.
-    for _ in 0..70 {
-        assert_eq!(site.alone("system", renew("carol", 3, u64::MAX)), done());
+    for number in 0..70 {
+        assert_eq!(site.alone("system", renew("carol", 3, u64::MAX - number)), done());
     }
     let renewed = &site.node.view.operators().renewal().renewed;
     assert_eq!((renewed[0].name.as_str(), renewed.len()), ("alice", 65));
