@@ -58,6 +58,7 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         site.clock.advance(100 * DAY)
         site.await_renewal()
         node.done("backup", "create", site.folder / "backup")
+        site.wait(lambda: site.renews("carol"))
         sealing.seal_now(node)
         unsealed = site.use(ADMIN, "unseal")
         assert unsealed.returncode == 0, unsealed.stderr
@@ -68,6 +69,7 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         site.start().await_renewal()
         paused = health.see(node, "OperatorRenewalPaused")
         assert site.use(ADMIN).returncode == 0 and not site.renews(ADMIN)
+        assert "A restore may have lost the renewal" in site.use("carol").stderr
         health.follow(node, paused)
         health.see_end(node, "OperatorRenewalPaused")
         site.wait(lambda: site.renews(ADMIN))

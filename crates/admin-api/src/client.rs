@@ -80,7 +80,7 @@ pub enum AdminClientError {
         certificate: check admin.client_ca in its configuration"
     )]
     CertificateRejected { address: String, cause: io::Error },
-    /// The node's or the operator's certificate has expired. The text names the way back.
+    /// The node's or the operator's certificate is no longer valid. The text names the way back.
     #[error("{0}")]
     Expired(String),
     /// The text has the failure of each machine.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER, machine_time};
 use rustls::CertificateError;
 
 use super::{AdminClientError, RemoteNode};
@@ -26,6 +26,15 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
              --operator NAME or --reader NAME another one",
             node.certificate_file.display(),
             own.expires
+        ));
+    } else if matches!(error, AdminClientError::CertificateRejected { .. })
+        && chain.first().is_some_and(|own| own.issuer.starts_with(OPERATOR_ISSUER))
+    {
+        causes.push(format!(
+            "{} does not accept your renewed certificate. A restore may have lost the renewal, or \
+             the CA for operators was replaced. Write a new profile from the recovery kit; see \
+             docs/operate/renewal.md#if-a-profile-has-expired",
+            node.address
         ));
     }
     if causes.is_empty() { error } else { AdminClientError::Expired(causes.join(". Also, ")) }

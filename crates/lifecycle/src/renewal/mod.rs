@@ -20,4 +20,4 @@ pub use error::RenewalError;
 pub use nodes::{NodeRenewal, hand_over, served_file};
 pub use operators::{OperatorTrust, expiry_of, stems_from_kit};
 pub use rules::{is_copy, is_due, operation};
-pub use signing::{OPERATOR_ISSUER, SigningCa, to_pem};
+pub use signing::{SigningCa, to_pem};

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA};
+use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::change_renewal::Change;
@@ -15,7 +15,7 @@ use prost::Message;
 
 use super::error::RenewalError;
 use super::rules::{LIFETIME_MS, Rounds, is_copy, is_due, may_propose, operation, save};
-use super::signing::{OPERATOR_ISSUER, SigningCa, key_id};
+use super::signing::{SigningCa, key_id};
 
 /// A sealed node cannot read its state, so this file has the public part of the record.
 const COPY_FILE: &str = "renewed-operators";
@@ -74,7 +74,17 @@ impl OperatorTrust {
         self.region.get_or_init(|| Arc::downgrade(region));
     }
 
-    /// Whether the cluster has issued this certificate, and its original CA is still trusted.
+    /// Whether a renewed certificate may make a call. Ask after a read barrier.
+    ///
+    /// A former member may have the issuer's key, so only the record counts. A sealed node cannot
+    /// learn of new records, and goes by the signature too.
+    pub fn admits(&self, certificate: &CertificateFacts, now: UnixMillis) -> bool {
+        let view = self.region.get().and_then(Weak::upgrade).map(|region| region.view());
+        self.accepts(certificate, now)
+            && view.is_none_or(|view| is_recorded(view.operators().renewal(), certificate))
+    }
+
+    /// Whether a renewed certificate may connect. Its original CA must still be trusted.
     pub fn accepts(&self, certificate: &CertificateFacts, now: UnixMillis) -> bool {
         let view = match self.region.get().map(Weak::upgrade) {
             Some(None) => return false,

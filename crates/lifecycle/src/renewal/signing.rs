@@ -2,7 +2,7 @@
 
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::random;
-use keystead_net::certificate_facts::CertificateFacts;
+use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::WrappedCa;
 use keystead_types::{UnixMillis, lower_hex};
@@ -18,8 +18,6 @@ use super::error::RenewalError;
 use super::rules::LIFETIME_MS;
 use crate::cluster::{P256PublicKey, certificate_to_pem};
 
-/// The common name of the cluster's issuer for operators begins like this.
-pub const OPERATOR_ISSUER: &str = "Keystead operator issuer ";
 /// The associated data of an encrypted key. It must not be a valid access key id.
 const KEY_AAD: &[u8] = b"renewal issuer";
 /// Members tolerate this difference between their clocks, so their certificates must too.

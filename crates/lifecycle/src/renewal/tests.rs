@@ -216,6 +216,14 @@ async fn run_history(seed: u64) -> usize {
                 .map(|node| node.accepts(&held.certificate, calendar.day(judge.today)));
             let expected = [judge.accepts_as_renewed(held); 2];
             assert_eq!(answers, expected, "seed {seed}, step {step}, {:?}", held.source);
+            let admitted = [&trust, &sealed]
+                .map(|node| node.admits(&held.certificate, calendar.day(judge.today)));
+            let is_genuine = held.source == Source::Renewal;
+            assert_eq!(
+                admitted,
+                [expected[0] && is_genuine, expected[1]],
+                "seed {seed}, step {step}"
+            );
         }
     }
     all.iter().filter(|held| held.source == Source::Renewal).count()

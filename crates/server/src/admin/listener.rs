@@ -9,7 +9,7 @@ use http::Request;
 use keystead_audit::{AuditTrail, Operator};
 use keystead_lifecycle::renewal::{OperatorTrust, expiry_of};
 use keystead_net::body::RequestBody;
-use keystead_net::certificate_facts::CertificateFacts;
+use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER};
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service, TlsSession};
 use tonic::Status;
 use tonic::service::Routes;
@@ -86,7 +86,10 @@ impl Service for RemoteAdminService {
         let (name, role) = identify(certificate)?;
         let presented = CertificateFacts::parse(certificate).map(|certificate| {
             let holder = expiry_of(&name, role == Role::Reader, &certificate);
-            self.trust.note(holder.clone());
+            // The state knows the end of each genuine renewal already.
+            if !certificate.issuer.starts_with(OPERATOR_ISSUER) {
+                self.trust.note(holder.clone());
+            }
             Arc::new(PresentedCertificate { certificate, holder, trust: self.trust.clone() })
         });
         Some((Operator::Remote { name: name.into(), address: peer }, role, presented))
@@ -99,12 +102,10 @@ impl Service for RemoteAdminService {
     ) -> ResponseFuture {
         Box::pin(async move {
             if let Some((operator, role, presented)) = caller {
-                if presented.as_ref().is_some_and(|presented| presented.has_lost_its_issuer()) {
-                    return Status::unauthenticated("This certificate is no longer valid.")
-                        .into_http();
-                }
                 let path = request.uri().path().to_owned();
-                if let Err(refusal) = self.service.admit(&operator, role, &path).await {
+                if let Err(refusal) =
+                    self.service.admit(&operator, role, presented.as_deref(), &path).await
+                {
                     return refusal.into_http();
                 }
                 request.extensions_mut().insert(operator);

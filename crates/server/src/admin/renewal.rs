@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use keystead_admin_api::proto;
-use keystead_lifecycle::renewal::{
-    OPERATOR_ISSUER, OperatorTrust, RenewalError, is_copy, operation, to_pem,
-};
-use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use keystead_lifecycle::renewal::{OperatorTrust, RenewalError, is_copy, operation, to_pem};
+use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER, machine_time};
 use keystead_state::RENEWAL_VERSION;
 use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::{OperatorExpiry, OperatorRenewal};
@@ -24,10 +22,10 @@ pub(super) struct PresentedCertificate {
 }
 
 impl PresentedCertificate {
-    /// TLS checks a certificate only once, and a connection must not outlast a retired issuer.
-    pub(super) fn has_lost_its_issuer(&self) -> bool {
+    /// The handshake cannot wait for the record of a renewal, so each call checks it.
+    pub(super) fn is_unknown_renewal(&self) -> bool {
         self.certificate.issuer.starts_with(OPERATOR_ISSUER)
-            && !self.trust.accepts(&self.certificate, machine_time())
+            && !self.trust.admits(&self.certificate, machine_time())
     }
 }
 

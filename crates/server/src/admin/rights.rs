@@ -8,6 +8,7 @@ use keystead_audit::Operator;
 use tonic::Status;
 
 use self::Access::{Change, Read, ReadOrChange};
+use super::renewal::PresentedCertificate;
 use super::service::AdminService;
 
 const PACKAGE_PREFIX: &str = "/keystead.admin.v1.";
@@ -118,11 +119,18 @@ impl AdminService {
         &self,
         operator: &Operator,
         role: Role,
+        certificate: Option<&PresentedCertificate>,
         path: &str,
     ) -> Result<(), Status> {
         let (method, access) = classify(path);
         let refusal = match self.check_not_excluded(operator).await {
             Err(refusal) => refusal,
+            Ok(()) if certificate.is_some_and(PresentedCertificate::is_unknown_renewal) => {
+                Status::permission_denied(
+                    "this node has no record of the certificate's renewal. If the node is behind, \
+                     ask another member, or run the command on its machine",
+                )
+            }
             Ok(()) if role == Role::Reader && access == Change => only_reads(),
             // Its state lacks later exclusions, but it can still sign tokens and certificates.
             Ok(()) if access == Change && self.was_removed() => Status::failed_precondition(
