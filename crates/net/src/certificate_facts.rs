@@ -34,6 +34,8 @@ pub struct CertificateFacts {
     pub public_key: Vec<u8>,
     pub begins: UnixMillis,
     pub expires: UnixMillis,
+    /// How many intermediate CAs may follow this CA, if it limits them.
+    pub path_length: Option<u32>,
 }
 
 impl CertificateFacts {
@@ -57,6 +59,8 @@ impl CertificateFacts {
         let subject = text_of(parsed.subject().iter_common_name().next());
         let unit = text_of(parsed.subject().iter_organizational_unit().next());
         let issuer = text_of(parsed.issuer().iter_common_name().next());
+        let constraints = parsed.basic_constraints().ok().flatten();
+        let path_length = constraints.and_then(|found| found.value.path_len_constraint);
         Some(Self {
             der: der.to_vec().into(),
             subject,
@@ -67,6 +71,7 @@ impl CertificateFacts {
             public_key: parsed.public_key().subject_public_key.data.to_vec(),
             begins: millis(parsed.validity().not_before),
             expires: millis(parsed.validity().not_after),
+            path_length,
         })
     }
 

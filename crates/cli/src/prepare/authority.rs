@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Result, ensure};
 use keystead_admin_api::READER_URI;
 use keystead_crypto::random;
+use keystead_net::certificate_facts::CertificateFacts;
 use keystead_types::lower_hex;
 use rcgen::{
     BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose,
@@ -31,9 +32,6 @@ pub struct Authority {
     identity: Identity,
     /// In seconds since 1970.
     expires: i64,
-    /// The CAs of release 0.5.0 have a path length of 0.
-    #[serde(default)]
-    pub allows_intermediate: bool,
 }
 
 impl Authority {
@@ -54,7 +52,13 @@ impl Authority {
         let certificate = parameters.self_signed(&key)?.pem();
         let identity = Identity { certificate, key: Secret(key.serialize_pem()) };
         let expires = parameters.not_after.unix_timestamp();
-        Ok(Self { name, identity, expires, allows_intermediate: path_length > 0 })
+        Ok(Self { name, identity, expires })
+    }
+
+    /// The CAs of release 0.5.0 have a path length of 0.
+    pub fn allows_intermediate(&self) -> bool {
+        let found = CertificateFacts::from_pem(self.certificate().as_bytes());
+        found.iter().all(|ca| ca.path_length != Some(0))
     }
 
     pub fn certificate(&self) -> &str {
@@ -75,7 +79,7 @@ impl Authority {
     /// Returns the certificate and the key of the CA from which a node renews, in one PEM text. It
     /// can sign only for servers with these names, unless this CA allows no intermediate.
     pub fn issuer_for(&self, hosts: &[String]) -> Result<Secret> {
-        if !self.allows_intermediate {
+        if !self.allows_intermediate() {
             return Ok(Secret([self.certificate(), self.identity.key.0.as_str()].concat()));
         }
         let name = format!("Keystead node issuer {}", lower_hex(&random::bytes::<4>()?));

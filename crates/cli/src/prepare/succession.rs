@@ -99,7 +99,7 @@ impl Succession {
 impl RenewalArguments {
     /// An unlimited CA reaches the nodes only by the user's explicit choice.
     pub fn check_handover(&self, node_ca: Option<&Authority>, renews_already: bool) -> Result<()> {
-        let is_needed = node_ca.is_some_and(|ca| !ca.allows_intermediate);
+        let is_needed = node_ca.is_some_and(|ca| !ca.allows_intermediate());
         ensure!(is_needed || !self.hand_over_ca, "this kit renews without --hand-over-ca");
         ensure!(
             !is_needed || !self.auto_renew || self.hand_over_ca || renews_already,
