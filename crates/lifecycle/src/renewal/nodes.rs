@@ -117,7 +117,8 @@ impl NodeRenewal {
         // A damaged handover must not stop the renewal from an earlier issuer.
         let taken = self.take_handover(region).await;
         let issuer = find_issuer(&region.view(), &served);
-        self.lacks_issuer.store(issuer.is_none(), Ordering::Relaxed);
+        let is_pending = matches!(taken, Err(RenewalError::NotCommitted(_)));
+        self.lacks_issuer.store(issuer.is_none() && !is_pending, Ordering::Relaxed);
         if let (true, Some(issuer), Some(own)) = (self.is_on, &issuer, served.first()) {
             self.renew_if_due(region, issuer, own, now).await?;
         }
