@@ -79,6 +79,10 @@ async fn remove(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let request = proto::RemoveRequest { region: String::new(), node: member.to_owned(), force };
     let answer = node.connect().await?.api().remove(request).await.into_message();
     answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
+    eprint_line(
+        "The member's disk still has the cluster's keys and CAs. Erase it, or see \
+         docs/operate/members.md#if-somebody-else-may-get-a-disk.",
+    );
     Ok(())
 }
 
