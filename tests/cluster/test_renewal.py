@@ -69,7 +69,7 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         site.start().await_renewal()
         paused = health.see(node, "OperatorRenewalPaused")
         assert site.use(ADMIN).returncode == 0 and not site.renews(ADMIN)
-        assert "A restore may have lost the renewal" in site.use("carol").stderr
+        site.wait(lambda: "A restore may have lost the renewal" in site.use("carol").stderr)
         health.follow(node, paused)
         health.see_end(node, "OperatorRenewalPaused")
         site.wait(lambda: site.renews(ADMIN))

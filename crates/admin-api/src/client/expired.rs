@@ -27,7 +27,8 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
             node.certificate_file.display(),
             own.expires
         ));
-    } else if matches!(error, AdminClientError::CertificateRejected { .. })
+    } else if let AdminClientError::CertificateRejected { cause, .. } = &error
+        && cause.kind() == io::ErrorKind::InvalidData
         && chain.first().is_some_and(|own| own.issuer.starts_with(OPERATOR_ISSUER))
     {
         causes.push(format!(
