@@ -13,7 +13,8 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keystead_net::slots::Slots;
-use keystead_telemetry::Metrics;
+use keystead_region::clock;
+use keystead_telemetry::{Metrics, history};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
@@ -42,12 +43,13 @@ pub struct MonitoringPort {
     metrics: Option<Metrics>,
     /// Held during a refresh, so that a hanging disk blocks only one thread.
     refresh_lock: Arc<Mutex<()>>,
+    started: Instant,
 }
 
 impl MonitoringPort {
     /// Creates the service. `metrics` is `None` if metrics are disabled.
     pub fn new(readiness: watch::Receiver<Arc<Readiness>>, metrics: Option<Metrics>) -> Self {
-        Self { readiness, metrics, refresh_lock: Arc::default() }
+        Self { readiness, metrics, refresh_lock: Arc::default(), started: Instant::now() }
     }
 
     /// Serves until dropped.
@@ -75,18 +77,17 @@ impl MonitoringPort {
     pub async fn run_metrics_refresh(self: Arc<Self>) {
         loop {
             self.clone().refresh().await;
-            let port = self.clone();
-            // This fails only while the runtime shuts down.
-            let _ = tokio::task::spawn_blocking(move || port.note_trends()).await;
             tokio::time::sleep(REFRESH_INTERVAL).await;
         }
     }
 
-    /// Passes the metrics to the health conditions that derive from them.
-    fn note_trends(&self) {
-        let Some(metrics) = &self.metrics else { return };
+    /// Renders the metrics for a scrape or for the console's history. The health conditions that
+    /// derive from metrics read the same text, so they need no rendering of their own.
+    fn render(&self, metrics: &Metrics) -> String {
+        let uptime = keystead_test_hooks::trend_uptime().unwrap_or_else(|| self.started.elapsed());
         let (text, readiness) = (metrics.render(), self.readiness());
-        readiness.health.notes().trends.add(&text, Instant::now(), keystead_region::clock::now());
+        readiness.health.notes().trends.add(&text, self.started + uptime, clock::now());
+        text
     }
 
     fn readiness(&self) -> Arc<Readiness> {
@@ -98,7 +99,9 @@ impl MonitoringPort {
         let refreshing = tokio::task::spawn_blocking(move || {
             self.metrics.iter().for_each(Metrics::refresh);
             gauges::refresh(&self.readiness());
-            self.metrics.iter().for_each(|metrics| metrics.sample(keystead_region::clock::now().0));
+            if let Some(metrics) = &self.metrics {
+                history::sample_if_due(clock::now().0, || self.render(metrics));
+            }
             drop(turn);
         });
         // This fails only while the runtime shuts down.
@@ -140,7 +143,7 @@ impl MonitoringPort {
                 Some(metrics) => {
                     let _ = timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
                     self.readiness().last_scrape.send_replace(Some(Instant::now()));
-                    text_response(StatusCode::OK, metrics.render())
+                    text_response(StatusCode::OK, self.render(metrics))
                 }
                 None => text_response(StatusCode::NOT_FOUND, "metrics are off\n".into()),
             },

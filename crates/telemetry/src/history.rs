@@ -30,7 +30,7 @@ pub fn samples() -> Vec<Sample> {
 }
 
 /// Takes a sample of metrics in Prometheus's text format, if the next one is due.
-pub(crate) fn sample_if_due(time_ms: u64, render: impl FnOnce() -> String) {
+pub fn sample_if_due(time_ms: u64, render: impl FnOnce() -> String) {
     let mut history = HISTORY.lock().unwrap_or_else(PoisonError::into_inner);
     history.retain(|old| time_ms.checked_sub(old.time_ms).is_some_and(|age| age <= KEPT_MS));
     if history.back().is_none_or(|last| time_ms - last.time_ms >= INTERVAL_MS) {

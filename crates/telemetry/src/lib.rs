@@ -55,11 +55,6 @@ impl Metrics {
         self.prometheus.run_upkeep();
     }
 
-    /// Adds the current values to the [`history`], if its next sample is due.
-    pub fn sample(&self, time_ms: u64) {
-        history::sample_if_due(time_ms, || self.render());
-    }
-
     /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         self.prometheus.render()

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use keystead_test_hooks as hooks;
 
 fn main() -> io::Result<()> {
-    let clocks = (hooks::shift_clock(0), hooks::skew_clock(0));
+    let clocks = (hooks::shift_clock(0), hooks::skew_clock(0), hooks::trend_uptime());
     let settings = (hooks::max_cluster_version(), hooks::snapshot_threshold());
     writeln!(io::stdout(), "{clocks:?} {settings:?} {}", hooks::logs_tls_keys())?;
     hooks::crash_point("example");

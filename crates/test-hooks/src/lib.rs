@@ -6,6 +6,7 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Whether this build has the hooks.
 pub const ENABLED: bool = cfg!(all(development_profile, debug_assertions));
@@ -33,6 +34,13 @@ pub fn shift_clock(unix_millis: u64) -> u64 {
 #[inline]
 pub fn skew_clock(unix_millis: u64) -> u64 {
     add_offset(unix_millis, "KEYSTEAD_TEST_CLOCK_OFFSET")
+}
+
+/// Returns the uptime by which health conditions count their minutes, if a test sets it in a file.
+#[inline]
+pub fn trend_uptime() -> Option<Duration> {
+    let name = "KEYSTEAD_TEST_TREND_UPTIME";
+    variable(name).map(|_| Duration::from_millis(add_offset(0, name)))
 }
 
 /// Returns the cluster version of the older release that this node imitates.

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const NO_EFFECT: &str = "(0, 0) (None, None) false\nsurvived\n";
+const NO_EFFECT: &str = "(0, 0, None) (None, None) false\nsurvived\n";
 
 /// Returns what the example `try_hooks` prints when the variable of each hook is set.
 fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
@@ -20,6 +20,7 @@ fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
         .current_dir(&folder)
         .env("KEYSTEAD_TEST_CLOCK", &offset_file)
         .env("KEYSTEAD_TEST_CLOCK_OFFSET", &offset_file)
+        .env("KEYSTEAD_TEST_TREND_UPTIME", &offset_file)
         .env("KEYSTEAD_TEST_UNDERSTANDS", "8")
         .env("KEYSTEAD_TEST_SNAPSHOT_EVERY", "9")
         .env("KEYSTEAD_TEST_TLS_KEYS", "1")
@@ -33,7 +34,7 @@ fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
 
 #[test]
 fn a_development_build_has_every_hook() {
-    assert_eq!(try_hooks("development", &[]), "(5000, 5000) (Some(8), Some(9)) true\n");
+    assert_eq!(try_hooks("development", &[]), "(5000, 5000, Some(5s)) (Some(8), Some(9)) true\n");
 }
 
 #[test]
