@@ -8,7 +8,7 @@ use keystead_types::UnixMillis;
 use super::renewal::{CA_NOTICE_MS, with_installation};
 use crate::readiness::Readiness;
 
-/// A shorter certificate is usually renewed by a program, which waits until a month is left.
+/// A shorter certificate is usually renewed by a program, which waits until a third is left.
 const LONG_LIFETIME_MS: u64 = 100 * UnixMillis::DAY_MS;
 
 /// The CAs of a recovery kit are left to the probe of renewal, which knows the machines.
@@ -20,9 +20,9 @@ pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding>
         let notice = match certificates.trusted.contains(&one) {
             true => CA_NOTICE_MS.min(lifetime / 2),
             false if lifetime >= LONG_LIFETIME_MS => NOTICE_MS,
-            false => 0,
+            false => lifetime / 4,
         };
-        if !one.expires_soon(now) && one.expires > now.plus(notice) {
+        if one.expires > now.plus(notice) {
             continue;
         }
         let renewal = certificates.renewal.as_ref().filter(|it| it.file() == Some(&*one.file));
