@@ -112,6 +112,25 @@ def test_a_member_with_a_zeroed_manifest_joins_under_a_new_id(healing):
     health.see_end(node, "DataSetAside")
 
 
+@pytest.mark.slow
+def test_data_whose_history_was_not_compared_is_to_be_kept(healing):
+    node = healing.followers[0]
+    zero_manifest(node)
+    (node.data / "db/promised").unlink()
+    node.start()
+    await_voters(healing.nodes)
+
+    def says_to_keep():
+        finding = health.see(node, "DataSetAside")
+        assert not finding["Commands"]
+        return "other storage" in finding["Next"]
+
+    eventually(says_to_keep, SETTLE_SECONDS, node.last_words)
+    [aside] = node.data.glob(f"{SET_ASIDE}*")
+    aside.rename(node.folder / "kept")
+    health.see_end(node, "DataSetAside")
+
+
 def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(healing):
     node = healing.followers[0]
     key, remembered = new_key(node), node.data / "remembered-seeds"

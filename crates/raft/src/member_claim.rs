@@ -8,6 +8,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::cluster_identity::{ClusterIdentity, DNS_SUFFIX, node_dns_labels};
+use crate::log::acknowledged_entry;
 use crate::store::RocksStore;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +27,11 @@ impl MemberClaim {
             .ok_or_else(|| io::Error::other("the certificate names no node"))?;
         let watermark = RocksStore::read_watermark_in(database)?.unwrap_or_default();
         Ok(Self { cluster_identity, node, name: name.to_owned(), watermark })
+    }
+
+    /// Whether the note names a log entry. Without one, a confirmation compares no history.
+    pub fn names_last_entry(&self) -> bool {
+        matches!(acknowledged_entry(&self.watermark), Ok(Some(_)))
     }
 }
 

@@ -1,6 +1,9 @@
 //! Members that heal, and disks that hang.
 
+use std::path::Path;
+
 use keystead_health::{Condition, Finding, Place};
+use keystead_lifecycle::cluster::read_member_claim;
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_raft::HUNG_DISK_AFTER;
 
@@ -46,16 +49,30 @@ pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {
         && !server.node().is_out_of_service();
     let folders =
         std::path::absolute(data_dir).and_then(|it| damaged_data(&it)).unwrap_or_default();
-    folders.iter().map(|folder| set_aside(&folder.to_string_lossy(), has_healed)).collect()
+    folders.iter().map(|folder| set_aside(facts, folder, has_healed)).collect()
 }
 
-fn set_aside(folder: &str, has_healed: bool) -> Finding {
+/// Whether this timeline confirmed the last log entry of a database before it was set aside.
+fn is_history_proven(facts: &Facts<'_>, folder: &Path) -> bool {
+    read_member_claim("", folder).is_ok_and(|claim| {
+        claim.cluster_identity == facts.status.cluster_identity && claim.names_last_entry()
+    })
+}
+
+fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
+    let folder = path.display().to_string();
     let cause =
         format!("The node has set a damaged database aside, which takes space in {folder}.");
     let finding =
-        |next: &str| Finding::new(Condition::DataSetAside, &cause, next).with_subject(folder);
+        |next: &str| Finding::new(Condition::DataSetAside, &cause, next).with_subject(&folder);
     if !has_healed {
         return finding("Keep the folder until this node serves again.");
+    }
+    if !is_history_proven(facts, path) {
+        return finding(
+            "Check the disk for faults. Move the folder to other storage, and keep it.",
+        )
+        .with_detail("Nothing proves that the cluster has all keys of that database.");
     }
     let command = format!("sudo rm -r '{}'", folder.replace('\'', r"'\''"));
     finding("Check the disk for faults, and delete the folder.")
