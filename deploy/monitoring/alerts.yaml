@@ -1,10 +1,12 @@
 # Alert rules for Prometheus. They expect one job for each cluster, with "keystead" in its name.
 groups:
-  # These report the health conditions that have no rule below, and give the first notice of what expires.
+  # These report every problem of `keystead health`, unless its own rule below is pending or fires.
   - name: keystead-health
     rules:
       - alert: KeysteadHealthCritical
-        expr: keystead_health_condition{alert="KeysteadHealthCritical"} > 0
+        expr: >-
+          keystead_health_condition{severity="critical"} > 0 unless on (job, alert)
+          label_replace(ALERTS{alertname!~"KeysteadHealth.*"}, "alert", "$1", "alertname", "(.*)")
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -14,7 +16,9 @@ groups:
             See docs/operate/health.md.
 
       - alert: KeysteadHealthWarning
-        expr: keystead_health_condition{alert="KeysteadHealthWarning"} > 0
+        expr: >-
+          keystead_health_condition{severity="warning"} > 0 unless on (job, alert)
+          label_replace(ALERTS{alertname!~"KeysteadHealth.*"}, "alert", "$1", "alertname", "(.*)")
         for: 10m
         labels: {severity: warning}
         annotations:

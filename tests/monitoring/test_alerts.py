@@ -10,14 +10,17 @@ FILE = ROOT / "deploy/monitoring/alerts.yaml"
 RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule in group["rules"]]
 R, PEER = 'region="eu-west-1"', 'peer="us-east-1"'
 ERRORS = 'requests_total operation="Encrypt",code="KMSInternalException"'
+WARNING = 'health_condition severity="warning",alert="KeysteadHealthWarning"'
+CRITICAL = 'health_condition severity="critical"'
+SEAL_LOST = {f'{CRITICAL},alert="KeysteadSealLost"': "0x10 1x19"}
 QUICK_SYNCS = 'raft_sync_duration_seconds_bucket le="0.1"'
 AUDIT_FREE = 'disk_available_bytes volume="audit"'
 DROPPED = 'audit_dropped_total reason="size"'
 # A metric with its labels, and its values in each of 30 minutes: FIRST+STEPxMORE.
 HEALTHY = {
     "up": "1x30",
-    'health_condition alert="none"': "1x30",
-    'health_condition alert="KeysteadHealthWarning"': "1x20 0x9",
+    'health_condition severity="advice",alert="none"': "1x30",
+    WARNING: "1x20 0x9",
     "ready": "1x28 0 0",
     "sealed": "0x30",
     "gateway_ready": "1x28 0 0",
@@ -76,8 +79,10 @@ LAG = {f"region_lag_seconds {PEER}": "0+60x30"}
 LARGE_TRAIL = {AUDIT_FREE: "10x30", "audit_bytes": "84x30", "audit_max_bytes": "85x30"}
 FILLING = {"audit_bytes": "41+0.1x30"}
 FAULTS = [
-    ("HealthCritical", {'health_condition alert="KeysteadHealthCritical"': "0x20 1x9"}),
-    ("HealthWarning", {'health_condition alert="KeysteadHealthWarning"': "1x30"}),
+    ("HealthCritical", {f'{CRITICAL},alert="KeysteadHealthCritical"': "0x20 1x9"}),
+    ("HealthCritical", SEAL_LOST),
+    ("SealLost", SEAL_LOST | {"automatic_seals": "1x10 0x19"}),
+    ("HealthWarning", {WARNING: "1x30"}),
     ("NodeDown", {"up": "0x30"}),
     ("NodeNotReady", {"ready": "0x30"}),
     ("GatewayNotReady", {"gateway_ready": "0x30"}),
