@@ -3,6 +3,7 @@
 import contextlib
 import datetime
 import functools
+import itertools
 import os
 import pathlib
 import sys
@@ -12,7 +13,7 @@ import botocore.auth
 import botocore.compat
 import grpc
 import pytest
-from support import ports
+from support import health, ports
 from support.cluster import running
 from support.formed_directory import FormedDirectory
 from support.in_turn import InTurn
@@ -20,6 +21,7 @@ from support.key_stores import Backends
 from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION
 from support.node import Node, features, kill_launched, serving
 from support.plugins.against_cluster import IN_TURN, NODES
+from support.plugins.sample import is_sampled, seed
 from support.regions import Connected
 
 pytest_plugins = ["support.declaring"]
@@ -33,6 +35,7 @@ REGIONS = ["--region", REGION, "--region", OTHER_REGION]
 
 
 def pytest_configure(config):
+    health.sample_seed = seed() if is_sampled(config) else None
     # The programs of this Python's packages, such as `aws` and `bao`. A script `within` sets its own.
     if not config.option.exchange:
         os.environ["PATH"] = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
@@ -196,6 +199,26 @@ def clock(tmp_path, monkeypatch):
     if "test-clock" not in features():
         pytest.skip("the program was built without the feature test-clock")
     return Clock(tmp_path / "clock", monkeypatch)
+
+
+@pytest.fixture
+def pass_minutes(clock, tmp_path, monkeypatch):
+    """Returns a function that lets minutes pass for a node's health, with `work` in each.
+
+    The nodes that start afterwards count no other minutes, and also follow `clock`.
+    """
+    file, minutes = tmp_path / "uptime", itertools.count(1)
+    monkeypatch.setenv("KEYSTEAD_TEST_TREND_UPTIME", str(file))
+    monkeypatch.setenv("KEYSTEAD_TEST_CLOCK", str(clock.file))
+
+    def let_pass(node, count, work=lambda: None):
+        for minute in itertools.islice(minutes, count):
+            work()
+            file.with_suffix(".new").write_text(str(60 * minute))
+            file.with_suffix(".new").replace(file)
+            assert node.get("metrics") == 200
+
+    return let_pass
 
 
 @pytest.fixture

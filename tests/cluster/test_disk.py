@@ -5,15 +5,17 @@ import contextlib
 import os
 import subprocess
 import time
+from datetime import timedelta
 
 import botocore.exceptions
 import pytest
-from support import health
+from support import health, importing, regions
 from support.cluster import running
 from support.expect import refused
 from support.node import eventually
 
 SIZE, MIN_FREE = 256 << 20, 64 << 20
+STORAGE = {"storage": {"min_free": f"{MIN_FREE}B"}}
 MEBIBYTE = 1 << 20
 PATIENCE_SECONDS = 60
 NO_SPACE = "This node is short of disk space and takes no changes."
@@ -26,8 +28,7 @@ pytestmark = pytest.mark.root
 @pytest.fixture(scope="module")
 def cluster():
     """A cluster whose nodes have a small disk each."""
-    storage = {"storage": {"min_free": f"{MIN_FREE}B"}}
-    with running(storage, within=small_disk) as cluster:
+    with running(STORAGE, within=small_disk) as cluster:
         yield cluster
 
 
@@ -154,3 +155,44 @@ def test_a_recovery_that_fails_after_the_swap_says_that_it_took_effect():
         assert f"Move {identity} into {aside}" in done.stderr
         identity.rename(aside / identity.name)
         assert node.start().client().describe_key(KeyId=key)
+
+
+@pytest.mark.slow
+def test_a_disk_that_stays_full_fails_requests_and_delays_erasure(pass_minutes, clock):
+    with running(STORAGE, within=small_disk, size=1) as cluster:
+        [node] = cluster.nodes
+        kms = node.client()
+        key = importing.new_external_key(kms)
+        importing.import_material(kms, key, os.urandom(32))
+        kms.delete_imported_key_material(KeyId=key["KeyId"])
+
+        def fail():
+            with refused("KMSInternalException", NO_SPACE, status=500):
+                kms.create_key()
+
+        with filled(node, MIN_FREE // 2):
+            health.see(node, "DiskFull")
+            clock.set(timedelta(hours=2))
+            node.await_logged("erasure of deleted key material is delayed")
+            pass_minutes(node, 6, fail)
+            health.see(node, "InternalErrors")
+            health.see(node, "ErasureLate")
+        health.see_end(node, "ErasureLate")
+        pass_minutes(node, 1, kms.create_key)
+        health.see_end(node, "InternalErrors")
+
+
+@pytest.mark.slow
+def test_a_region_with_a_full_disk_lags(pass_minutes, clock):
+    with regions.connected(size=1, settings=STORAGE, within=small_disk) as both:
+        (here, there), [node], [peer] = both.clients(), both.here.nodes, both.there.nodes
+        key = regions.replicated(here, there, both.there.region)
+        lag = f'keystead_region_lag_seconds{{peer="{both.there.region}"}}'
+        with filled(peer, MIN_FREE // 2):
+            health.see(peer, "DiskFull")
+            here.enable_key_rotation(KeyId=key)
+            clock.set(timedelta(minutes=6))
+            eventually(lambda: node.metric(lag) > 300, PATIENCE_SECONDS, node.last_words)
+            pass_minutes(node, 6)
+            assert health.see(node, "RegionLags")["Subject"] == both.there.region
+        health.see_end(node, "RegionLags")

@@ -152,9 +152,11 @@ def test_a_damaged_member_waits_for_a_quorum(healing):
     other.kill()
     node.launch()
     assert "Start the members that are down" in health.see(node, "HealingWaits")["Next"]
+    health.see(node, "Starting")
     assert manifest.exists() and not list(node.data.glob(f"{SET_ASIDE}*"))
     healing.start()
     health.see_end(node, "HealingWaits")
+    health.see_end(node, "Starting")
     await_voters(healing.nodes)
 
 

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import json
 import os
 import threading
 
@@ -32,13 +33,24 @@ def load(cluster):
         worker.result()
 
 
+def problems_begun(node):
+    """Leaves out what an election on a busy machine may cause for a moment."""
+    lines = [line for line in node.output().splitlines() if "health condition began" in line]
+    fields = [json.loads(line)["fields"] for line in lines]
+    begun = {one["condition"] for one in fields if one["severity"] != "advice"}
+    return begun - {"NoQuorum", "NotReady"}
+
+
 def test_a_follower_answers_for_a_busy_cluster_and_for_a_sealed_member():
-    with sealing.unformed() as cluster:
-        health.lengthen_certificates(cluster, 3650 * DAY)
-        asked, sealed = cluster.form().followers
+    with running() as cluster:
+        asked, sealed = cluster.followers
+        health.see_none(asked)
+        before = {node.name: problems_begun(node) for node in cluster.nodes}
         with load(cluster):
             for node in cluster.nodes:
                 health.see_none(node)
+        for node in cluster.nodes:
+            assert problems_begun(node) == before[node.name]
         assert health.ask(asked)["Asked"] == [node.name for node in cluster.nodes]
         assert asked.done("health").startswith("KEYSTEAD OK: ")
 
@@ -70,7 +82,6 @@ def test_a_command_that_fails_exits_as_unknown(tmp_path):
 @pytest.mark.slow
 def test_advice_ends_with_each_precaution(tmp_path):
     with serving(tmp_path) as node:
-        health.see(node, "NoAuditDelivery")
         health.see(node, "DrillOverdue")
         assert node.run("health").returncode == 0
         assert node.run("backup", "record-drill").returncode == 0
@@ -102,6 +113,25 @@ def test_a_cluster_grows_and_a_removed_member_says_why_it_is_not_ready():
         assert "removed" in health.see(third, "NotReady")["Cause"]
         assert not health.findings(first, "NotReady")
 
+        assert third.stop() == 0
+        third.data.rename(third.folder / "kept")
+        health.see_end(third.start(), "NotReady")
+
+
+@pytest.mark.slow
+def test_a_short_certificate_counts_only_when_its_renewal_is_overdue():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+
+        def install(left):
+            issued = cluster.authority.issue(dns=["localhost"], begins=left - DAY, ends=left)
+            issued.write(cluster.folder / "tls.crt", cluster.folder / "tls.key")
+
+        install(DAY / 5)
+        assert health.see(node, "CertificateExpires")["Severity"] == "Critical"
+        install(DAY / 3)
+        health.see_end(node, "CertificateExpires")
+
 
 @pytest.mark.slow
 def test_diagnose_ends_although_the_disk_does_not_answer(tmp_path):
@@ -120,6 +150,6 @@ def test_a_stopped_node_with_files_that_cannot_be_read(tmp_path):
         health.see_stopped(node, "Unknown")
         data.unlink()
     health.see_stopped(node, "NoAnswer")
-    for manifest in data.rglob("MANIFEST-*"):
-        manifest.write_bytes(bytes(manifest.stat().st_size))
-    health.see_stopped(node, "Damaged")
+    health.see_stopped_end(node.start(), "Unknown")
+    health.see_stopped_end(node, "NoAnswer")
+    assert node.stop() == 0

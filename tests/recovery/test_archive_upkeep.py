@@ -64,8 +64,7 @@ def test_a_cluster_behind_its_archive_does_not_serve(tmp_path):
             node.launch()
         for node in cluster.nodes:
             await_verdict(node)
-        behind = next(node for node in cluster.nodes if "BehindArchive" in node.situations())
-        health.see(behind, "BehindArchive")
+        assert any("BehindArchive" in node.situations() for node in cluster.nodes)
         cluster.stop()
         assert segments(cluster.place) == before
         with away(cluster.place):

@@ -137,6 +137,9 @@ def test_a_copy_counts_although_an_old_one_cannot_be_removed(places, released):
         assert "cannot remove an old backup" in node.output()
         assert len(files(places.prefix)) == 2
         assert old in health.see(node, "BackupNotRemoved")["Cause"]
+        places.storage.deletable = True
+        health.see_end(node, "BackupNotRemoved", seconds=PATIENCE_SECONDS)
+        assert old not in files(places.prefix)
 
 
 def test_a_backup_of_a_wrong_clock_is_not_taken_for_the_newest(places, released):

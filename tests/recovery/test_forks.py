@@ -101,7 +101,9 @@ def test_a_rolled_back_disk_stays_refused_when_its_witness_is_gone(disaster):
     assert done.returncode == 1 and "was rolled back from log entry" in done.stderr
     intact.done("cluster", "recover", "--yes")
     disaster.assert_recovered()
-    disaster.cluster.nodes[:] = [intact]
+    nodes[0].done("recover", "--yes")
+    health.see_stopped_end(nodes[0].start(), "RolledBack")
+    disaster.cluster.nodes[:] = [intact, nodes[0]]
 
 
 @pytest.mark.parametrize("writes", [0, 20])

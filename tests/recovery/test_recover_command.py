@@ -104,10 +104,14 @@ def test_one_disk_is_lost_and_then_the_site(tmp_path):
         assert "Plan: nothing" in recover(first)
         third.kill()
         third.empty()
+        health.see_stopped(third, "Empty")
         assert "no recovery" in recover(third)
+        health.see_stopped_end(third, "Empty")
         second.kill()
         (second.data / "db/CURRENT").write_text("damaged")
+        health.see_stopped(second, "Damaged")
         assert "data aside" in recover(second)
+        health.see_stopped_end(second, "Damaged")
         assert second.status()["Incarnation"] == incarnation
 
         await_archived(first)
@@ -162,7 +166,10 @@ def test_all_disks_are_rolled_back(tmp_path):
         for node in cluster.nodes:
             node.launch()
         await_advice(*cluster.nodes)
+        behind = next(node for node in cluster.nodes if "BehindArchive" in node.situations())
+        health.see(behind, "BehindArchive")
         recover(first)
+        health.see_end(behind, "BehindArchive")
         changes.check(*cluster.nodes)
 
 
@@ -280,3 +287,31 @@ def test_a_site_that_returns_waits_and_hands_over_its_last_key(single):
     until(new, lambda place: "keystead recover" not in str(place))
     health.see_end(new, "ArchiveHasOtherHistory")
     changes.check(new)
+
+
+@pytest.mark.slow
+def test_a_replaced_node_joins_its_successor(single):
+    [old] = single.nodes
+    old.kill()
+    new = single.add(2, {"cluster": {"seeds": []}}).configure()
+    recover(new, "--replace-original")
+    await_archived(new)
+    old.launch()
+    health.see(old, "Replaced")
+    # Its seeds now include the successor.
+    recover(old.configure())
+    health.see_end(old, "Replaced")
+    assert old.node_id in new.members()
+
+
+@pytest.mark.slow
+def test_a_member_from_before_a_recovery_joins_the_new_timeline():
+    with running(size=2) as cluster:
+        recovered, old = cluster.nodes
+        cluster.stop()
+        recovered.done("cluster", "recover", "--yes")
+        recovered.start()
+        old.launch()
+        health.see(recovered, "OtherIncarnation")
+        recover(old)
+        health.see_end(recovered, "OtherIncarnation")

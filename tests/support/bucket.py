@@ -76,6 +76,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_PUT(self):
         """As a bucket with Object Lock does, it takes no object without a checksum."""
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        if not self.server.writable:
+            return self.refuse(403, "AccessDenied")
         if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
             return self.refuse(400, "InvalidRequest")
         self.file.parent.mkdir(parents=True, exist_ok=True)
@@ -96,6 +98,7 @@ def bucket(folder):
     `refused_downloads`, and then `broken_downloads` of them stop halfway."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.folder, server.readable, server.deletable = folder, True, True
+        server.writable = True
         server.refused_downloads = []
         server.broken_downloads = 0
         server.ignores_ranges = False

@@ -4,21 +4,27 @@
     health.follow(node, finding)
     health.see_end(node, "ClockLeapt")
 
-Write the name as a literal in the call of `see`: a test looks for it there.
+Write the name as a literal in `see` and `see_end`: a test looks for it there.
 A `node` is a `Server`, or has its `run`, `output`, `operations`, `configuration` and `environment`.
 """
 
+import contextlib
 import json
 import re
 import shlex
 import subprocess
+import time
+import zlib
 
 import urllib3
-from support.certificates import Authority
 from support.node import ROOT, binary, clean_environment, eventually
 
 SECONDS = 60
 EXIT_CODES = {"OK": 0, "WARNING": 1, "CRITICAL": 2, "UNKNOWN": 3}
+# Most views start programs, so a run with a sample checks those for only some conditions.
+ALL_VIEWS_FOR_ONE_IN = 10
+ALWAYS_IN_ALL_VIEWS = "MemberUnreachable"
+sample_seed = None
 
 
 def ask(node):
@@ -63,6 +69,26 @@ def _is_logged(node, condition):
     return sum(("condition began" in line) - ("condition ended" in line) for line in lines) > 0
 
 
+def _is_in_sample(condition):
+    if sample_seed is None or condition == ALWAYS_IN_ALL_VIEWS:
+        return True
+    return (zlib.crc32(condition.encode()) + sample_seed) % ALL_VIEWS_FOR_ONE_IN == 0
+
+
+def _await_answer(node, question, seconds):
+    """Returns the first true result of `question`."""
+    deadline = time.monotonic() + seconds
+    while True:
+        # A scrape saves the wait for the node's next reading. A full run shows that none is needed.
+        if sample_seed is not None:
+            with contextlib.suppress(urllib3.exceptions.HTTPError):
+                _fetch(f"{node.operations}/metrics")
+        if result := question():
+            return result
+        assert time.monotonic() < deadline, f"after {seconds} s: {ask(node)}\n{node.output()}"
+        time.sleep(0.5)
+
+
 def _views(node, asked, condition):
     """A function for each view, which says whether the view has the condition."""
 
@@ -77,8 +103,10 @@ def _views(node, asked, condition):
     views = {
         "the log": lambda: _is_logged(node, condition),
         "the metrics": lambda: bool(_alerts(node, condition)),
-        "diagnose": lambda: has(diagnosis(asked)),
     }
+    if not _is_in_sample(condition):
+        return views
+    views["diagnose"] = lambda: has(diagnosis(asked))
     # The other views may fail on a node that does not serve.
     if _fetch(f"{asked.operations}/readyz").status == 200:
         views["cluster status"] = lambda: prints("cluster", "status", "--output", "json")
@@ -103,16 +131,22 @@ def see(node, condition, *, asked=None, seconds=SECONDS):
 
     The log and the metrics are those of `node`. The commands ask `asked`, or else `node`.
     """
-    eventually(lambda: findings(asked or node, condition), seconds, node.output)
+    found = _await_answer(node, lambda: findings(asked or node, condition), seconds)
     _await_views(node, asked, condition, True)
     rules = re.findall(r"- alert: (\w+)", (ROOT / "deploy/monitoring/alerts.yaml").read_text())
     assert set(_alerts(node, condition)) <= {"none", *rules}
-    return findings(asked or node, condition)[0]
+    return found[0]
 
 
 def see_stopped(node, condition):
     """Checks a condition of a stopped node, whose only view is `diagnose`."""
     assert [one["Name"] for one in diagnosis(node)["Situations"]] == [condition]
+
+
+def see_stopped_end(node, condition):
+    """Checks that a node which was stopped with this condition serves again."""
+    node.await_serving()
+    assert condition not in [one["Name"] for one in diagnosis(node)["Situations"]]
 
 
 def follow(node, finding, run=None, *, confirm=False):
@@ -135,7 +169,7 @@ def see_end(node, condition, *, asked=None, seconds=SECONDS):
         answer = ask(asked or node)
         return answer["Asked"] and all(one["Condition"] != condition for one in answer["Findings"])
 
-    eventually(has_ended, seconds, node.output)
+    _await_answer(node, has_ended, seconds)
     _await_views(node, asked, condition, False)
 
 
@@ -143,16 +177,3 @@ def see_none(node, *, seconds=SECONDS):
     """Waits until the cluster has nothing but advice, and returns the names of that."""
     eventually(lambda: ask(node)["Status"] == "OK", seconds, lambda: str(ask(node)))
     return {one["Condition"] for one in ask(node)["Findings"]}
-
-
-def lengthen_certificates(cluster, ends):
-    """Replaces the short-lived certificates of an unformed `Cluster`, which are conditions."""
-    cluster.authority = Authority("servers", ends=ends)
-    cluster.bundle.write_bytes(cluster.authority.pem)
-    issued = cluster.authority.issue(dns=["localhost"], addresses=["127.0.0.1"], ends=ends)
-    issued.write(cluster.folder / "tls.crt", cluster.folder / "tls.key")
-    cluster.operators = Authority("operators", ends=ends)
-    cluster.operators_file.write_bytes(cluster.operators.pem)
-    for account in cluster.client_authorities:
-        cluster.client_authorities[account] = authority = Authority(f"of {account}", ends=ends)
-        cluster.client_file(account).write_bytes(authority.pem)

@@ -198,7 +198,8 @@ conditions! {
     /// Audit files are not as the node wrote them.
     AuditDamaged: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditDamaged"
         => "Run `keystead audit verify`, which names them. Unless the disk is faulty, treat it as \
-            tampering.";
+            tampering. Afterwards move the folder `evidence` and any foreign files out of \
+            audit.directory, and restart the node.";
     /// The audit trail lacks records that the node had signed.
     AuditTreeRestarted: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditTreeRestarted"
         => "Run `keystead audit verify`. Unless the audit volume was replaced or restored, treat \

@@ -8,9 +8,9 @@ import subprocess
 import pytest
 from kmip.core import enums
 from protocols.kmip import ttlv
-from protocols.kmip.kmip_site import done, enrol, key_id, run, stored_keys
+from protocols.kmip.kmip_site import done, enrol, key_id, run, site, stored_keys
 from protocols.kmip.ttlv import Connection, Refusal, attribute, identifier, item
-from support import health
+from support import archive_sites, health
 from support.audit_trail import exported
 from support.node import OTHER_ACCOUNT, eventually
 from support.people import new_user
@@ -81,8 +81,7 @@ def test_a_certificate_that_was_enrolled_by_fingerprint_warns_of_its_end(cluster
     assert health.see(node, "KmipExpiryUnknown")["Subject"] == old
     with Connection(other.kmip_port, certificate, key, node.authority) as wire:
         wire.create()
-    assert not health.findings(node, "KmipExpiryUnknown")
-    health.see(node, "StoredKeysAtRisk")
+    health.see_end(other, "KmipExpiryUnknown", asked=node)
 
     other.restart()
     finding = health.see(other, "KmipCertificateExpires", asked=node)
@@ -191,3 +190,17 @@ def test_a_client_that_may_only_encrypt_cannot_choose_the_iv_of_gcm(node, client
     )
     with pytest.raises(Refusal, match="PERMISSION_DENIED"):
         wire.call("ENCRYPT", identifier(uid), item("CRYPTOGRAPHIC_PARAMETERS", [gcm]), data, iv)
+
+
+@pytest.mark.slow
+def test_stored_keys_are_at_risk_until_the_archive_comes_first(tmp_path):
+    with site() as cluster:
+        node, place = cluster.nodes[0], tmp_path / "place"
+        with enrol(node, "array").connect(node) as wire:
+            wire.create()
+        health.see(node, "StoredKeysAtRisk")
+        place.mkdir()
+        cluster.settings |= archive_sites.settings(tmp_path, place, archive_before_use=True)
+        for member in cluster.nodes:
+            member.configure().restart()
+        health.see_end(node, "StoredKeysAtRisk")

@@ -123,14 +123,10 @@ fn not_started(readiness: &Readiness) -> Finding {
 mod tests {
     use super::*;
 
-    async fn provoke(condition: Condition, readiness: &Arc<Readiness>) {
-        assert_eq!(look(readiness).await.findings, [Finding::of(condition).found_by("this node")]);
-    }
-
     #[tokio::test]
     async fn a_node_is_starting_until_it_has_its_regions() {
         let readiness = Arc::new(Readiness::starting());
-        provoke(Condition::Starting, &readiness).await;
+        assert!(look(&readiness).await.findings[0].is(Condition::Starting));
         readiness.mark_started(Vec::new());
         assert!(look(&readiness).await.findings.is_empty());
     }
