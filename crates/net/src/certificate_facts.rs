@@ -31,7 +31,10 @@ pub struct CertificateFacts {
     /// The DNS names and IPv4 addresses.
     pub names: Vec<String>,
     pub uris: Vec<String>,
+    /// The whole `SubjectPublicKeyInfo`, so equal keys also have the same algorithm and curve.
     pub public_key: Vec<u8>,
+    /// The key without its algorithm. For an elliptic curve, this is the point.
+    pub public_key_bits: Vec<u8>,
     pub begins: UnixMillis,
     pub expires: UnixMillis,
     /// How many intermediate CAs may follow this CA, if it limits them.
@@ -68,7 +71,8 @@ impl CertificateFacts {
             issuer,
             names,
             uris,
-            public_key: parsed.public_key().subject_public_key.data.to_vec(),
+            public_key: parsed.public_key().raw.to_vec(),
+            public_key_bits: parsed.public_key().subject_public_key.data.to_vec(),
             begins: millis(parsed.validity().not_before),
             expires: millis(parsed.validity().not_after),
             path_length,

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::RenewCertificateRequest;
 use keystead_health::NOTICE_MS;
-use keystead_lifecycle::renewal::{is_due, stems_from_kit};
+use keystead_lifecycle::renewal::{is_due, stems_from_kit, to_pem};
 use keystead_net::certificate_facts::{CertificateFacts, machine_time};
 use tempfile::NamedTempFile;
 
@@ -49,15 +49,50 @@ async fn renew(client: &mut AdminClient, file: &Path, old: &CertificateFacts) ->
     let asking = client.operators().renew_certificate(RenewCertificateRequest {});
     let answer = tokio::time::timeout(TIMEOUT, asking).await.context("the node did not answer")?;
     let text = answer.into_message()?.certificate;
-    let is_better = |new: &CertificateFacts| {
-        new.public_key == old.public_key && new.begins <= old.begins && new.expires > old.expires
-    };
-    ensure!(
-        CertificateFacts::from_pem(text.as_bytes()).first().is_some_and(is_better),
-        "the node's answer does not extend it"
-    );
-    draft.write_all(text.as_bytes())?;
+    draft.write_all(check_answer(&text, old)?.as_bytes())?;
     draft.as_file().sync_all()?;
     draft.persist(&file)?;
     Ok(())
+}
+
+/// Returns the PEM text that may replace `old`, with which this command has just connected.
+fn check_answer(text: &str, old: &CertificateFacts) -> Result<String> {
+    let new = CertificateFacts::from_pem(text.as_bytes()).into_iter().next();
+    let new = new.context("the node's answer has no certificate")?;
+    ensure!(new.public_key == old.public_key, "the node's answer does not fit its key");
+    ensure!(
+        new.begins <= old.begins && new.expires > old.expires,
+        "the node's answer does not extend it"
+    );
+    Ok(to_pem(&[new]))
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P384_SHA384, date_time_ymd};
+
+    use super::*;
+
+    fn certificate(key: &KeyPair, last_year: i32) -> CertificateFacts {
+        let mut parameters = CertificateParams::default();
+        parameters.not_after = date_time_ymd(last_year, 1, 1);
+        CertificateFacts::parse(parameters.self_signed(key).unwrap().der()).unwrap()
+    }
+
+    #[test]
+    fn only_a_longer_certificate_with_the_same_key_and_curve_is_taken() {
+        const P384_OID: [u8; 7] = [6, 5, 0x2b, 0x81, 4, 0, 0x22];
+        let generate = || KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
+        let key = generate();
+        let (old, new) = (certificate(&key, 2030), certificate(&key, 2031));
+        let mut der = new.der.to_vec();
+        let curve = der.windows(P384_OID.len()).position(|bytes| bytes == P384_OID).unwrap();
+        der[curve + P384_OID.len() - 1] += 1;
+        let on_other_curve = CertificateFacts::parse(&der).unwrap();
+
+        check_answer(&to_pem(&[new]), &old).unwrap();
+        for wrong in [on_other_curve, certificate(&generate(), 2031), certificate(&key, 2030)] {
+            check_answer(&to_pem(&[wrong]), &old).unwrap_err();
+        }
+    }
 }

@@ -123,7 +123,7 @@ fn set_validity(parameters: &mut CertificateParams, valid: Duration) {
     parameters.not_after = now + valid;
 }
 
-pub(crate) struct P256PublicKey<'a>(pub(crate) &'a [u8]);
+struct P256PublicKey<'a>(&'a [u8]);
 
 impl PublicKeyData for P256PublicKey<'_> {
     fn der_bytes(&self) -> &[u8] {

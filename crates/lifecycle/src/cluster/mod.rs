@@ -20,7 +20,6 @@ pub mod token;
 
 pub use crate::join_credential::JoinCredential;
 pub use address_faults::AddressFaults;
-pub(crate) use ca::P256PublicKey;
 pub use ca::{CaError, ClusterCa};
 pub(crate) use ca_rotation::advance_ca_rotation;
 pub use ca_rotation::{ca_rotation_progress, generate_next_ca, start_ca_rotation};

@@ -27,6 +27,8 @@ pub enum RenewalError {
     NoIssuer,
     #[error("the issuer's certificate or key cannot be read")]
     DamagedIssuer,
+    #[error("only a certificate with a key on the curve P-256 or P-384 can be renewed")]
+    UnsupportedKey,
     #[error("the certificate could not be made: {0}")]
     Certificate(#[from] rcgen::Error),
     #[error(transparent)]

@@ -8,7 +8,8 @@ use keystead_state::proto::WrappedCa;
 use keystead_types::{UnixMillis, lower_hex};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType, SerialNumber,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PublicKeyData, SanType,
+    SerialNumber, SignatureAlgorithm,
 };
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use rustls_pki_types::pem::PemObject;
@@ -16,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::error::RenewalError;
 use super::rules::LIFETIME_MS;
-use crate::cluster::{P256PublicKey, certificate_to_pem};
+use crate::cluster::certificate_to_pem;
 
 /// The associated data of an encrypted key. It must not be a valid access key id.
 const KEY_AAD: &[u8] = b"renewal issuer";
@@ -90,7 +91,34 @@ impl SigningCa {
     ) -> Result<CertificateFacts, RenewalError> {
         let key = KeyPair::try_from(self.key.as_slice())?;
         let issuer = Issuer::new(ca_parameters(&self.certificate.subject), key);
-        facts_of(new.signed_by(&P256PublicKey(&old.public_key), &issuer)?.der())
+        facts_of(new.signed_by(&SubjectKey::of(old)?, &issuer)?.der())
+    }
+}
+
+/// The public key of a certificate, in the form that rcgen signs.
+struct SubjectKey<'a> {
+    point: &'a [u8],
+    algorithm: &'static SignatureAlgorithm,
+}
+
+impl<'a> SubjectKey<'a> {
+    /// Chooses the curve with which rcgen encodes the key exactly as `certificate` has it.
+    fn of(certificate: &'a CertificateFacts) -> Result<Self, RenewalError> {
+        [&PKCS_ECDSA_P384_SHA384, &PKCS_ECDSA_P256_SHA256]
+            .into_iter()
+            .map(|algorithm| Self { point: &certificate.public_key_bits, algorithm })
+            .find(|key| key.subject_public_key_info() == certificate.public_key)
+            .ok_or(RenewalError::UnsupportedKey)
+    }
+}
+
+impl PublicKeyData for SubjectKey<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.point
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
     }
 }
 

@@ -64,6 +64,23 @@ impl TestCa {
     }
 }
 
+#[test]
+fn a_renewal_fits_the_private_key_or_is_refused() {
+    let (now, folder) = (machine_time(), tempfile::tempdir().unwrap());
+    let ca = TestCa::new("Keystead node CA 1", Calendar(now), 3650);
+    let issuer = format!("{}{}", ca.pem, ca.key.serialize_pem());
+    let issuer = SigningCa::from_pem(issuer.as_bytes()).unwrap();
+    let renew = |key: &KeyPair| issuer.renew_for_node(&ca.issue("a.example", key, 10), now);
+    for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
+        let key = KeyPair::generate_for(algorithm).unwrap();
+        let (chain, file) = (renew(&key).unwrap(), folder.path().join("tls.pem"));
+        fs::write(&file, format!("{}{}", to_pem(&chain), key.serialize_pem())).unwrap();
+        TlsIdentity::load(&file, &file, &[]).unwrap();
+    }
+    let other = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
+    assert!(matches!(renew(&other), Err(RenewalError::UnsupportedKey)));
+}
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Source {
     Kit,
