@@ -1,7 +1,7 @@
 """Members come, vote, lead, go, and come back with an empty disk."""
 
 import pytest
-from support.cluster import Member
+from support.cluster import SETTLE_SECONDS, Member
 from audit.coverage_runs import trail_of
 from support.node import OTHER_ACCOUNT, eventually
 from support.sealing import page
@@ -222,8 +222,16 @@ def test_who_missed_a_removal_does_not_wait_for_who_was_removed(cluster, key):
     fourth.start()
     eventually(lambda: members(cluster)[fourth.name]["Voter"], PATIENCE_SECONDS, cluster.describe)
     behind.kill()
-    removed = ("cluster", "remove", fourth.name)
-    eventually(lambda: not others[0].run(*removed).returncode, PATIENCE_SECONDS, cluster.describe)
+
+    def is_removed():
+        # An election may make the fourth node the leader, which cannot be removed. It may also
+        # hide the success of a removal, so the lists of members decide.
+        if fourth.leads:
+            fourth.run("cluster", "transfer-leader", others[0].name)
+        others[0].run("cluster", "remove", fourth.name)
+        return all(len(node.polled_members()) == 3 for node in others)
+
+    eventually(is_removed, SETTLE_SECONDS, cluster.describe)
     fourth.kill()
     for node in others:
         node.kill()
