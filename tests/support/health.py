@@ -24,6 +24,8 @@ EXIT_CODES = {"OK": 0, "WARNING": 1, "CRITICAL": 2, "UNKNOWN": 3}
 # Most views start programs, so a run with a sample checks those for only some conditions.
 ALL_VIEWS_FOR_ONE_IN = 10
 ALWAYS_IN_ALL_VIEWS = "MemberUnreachable"
+# After these messages a node starts again with the same log, and knows no earlier condition.
+RESTARTS_ITSELF = re.compile('"message":"(?:set the damaged database aside;|the node is sealed")')
 sample_seed = None
 
 
@@ -64,8 +66,9 @@ def _alerts(node, condition):
 
 
 def _is_logged(node, condition):
-    """Whether the log has more beginnings of the condition than ends."""
-    lines = [line for line in node.output().splitlines() if f'"condition":"{condition}"' in line]
+    """Whether the log since the last start has more beginnings of the condition than ends."""
+    log = RESTARTS_ITSELF.split(node.output())[-1]
+    lines = [line for line in log.splitlines() if f'"condition":"{condition}"' in line]
     return sum(("condition began" in line) - ("condition ended" in line) for line in lines) > 0
 
 
