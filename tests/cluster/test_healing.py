@@ -77,6 +77,12 @@ def test_the_vote_of_a_dead_machine_passes_to_one_with_a_new_name(healing):
     details = recorded(third, "PassVote")
     assert (details["nodeId"], details["successorName"]) == (dead_id, successor.name)
 
+    # A script that was written without healing removes the dead member next.
+    for named in (dead.name, dead_id):
+        removal = third.answer("cluster", "remove", named)
+        assert removal.returncode == 0 and "has already left" in removal.stderr, removal.stderr
+    assert "no member is named" in third.answer("cluster", "remove", "nobody").stderr
+
     dead.launch()
     dead.await_logged("this node was removed from its cluster")
     dead.kill()

@@ -26,7 +26,12 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
     }
     let copied = take_step(&mut trail, member, HandOverStep::Copy).await;
     if copied.is_unknown {
-        return remove(node, member, force).await;
+        remove(node, member, force).await?;
+        eprint_line(&escape_controls(&format!(
+            "{member} has already left the cluster. Its disk may have audit records that the \
+             cluster lacks; see docs/audit/audit-gaps.md."
+        )));
+        return Ok(());
     }
     // Even without an heir, this saves the member's counts and delivers its last records.
     let closed = take_step(&mut trail, member, HandOverStep::Close).await;

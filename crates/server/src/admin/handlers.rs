@@ -150,6 +150,13 @@ impl AdminService {
         let call = call.announce().await?;
         let changing = async {
             let region = self.region(&input.region)?;
+            if members::has_left_healing_cluster(region, &region.view(), &input.node) {
+                // A node that is behind may not know of a new member with this name.
+                let (_, view) = self.region_after_barrier(&input.region).await?;
+                if members::has_left_healing_cluster(region, &view, &input.node) {
+                    return Ok(proto::ChangeResponse {});
+                }
+            }
             members::change_membership(
                 region,
                 MembershipChange::Remove {

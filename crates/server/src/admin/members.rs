@@ -64,6 +64,20 @@ pub(super) fn find_optional(region: &RegionServer, named: &str) -> Result<Option
     (!named.is_empty()).then(|| find(region, named)).transpose()
 }
 
+/// Whether healing is on, and `named` is the name or the id of only former members. Healing may remove
+/// a dead member before a script does. The list of audit trails remembers who was a member.
+pub(super) fn has_left_healing_cluster(region: &RegionServer, view: &View, named: &str) -> bool {
+    if named.is_empty() || !region.node().is_healing_enabled() {
+        return false;
+    }
+    let is_named = |id: NodeId, name: &str| name == named || id.to_string() == named;
+    let trails = view.audit().trails().filter(|one| is_named(NodeId(one.node_id), &one.name));
+    let ids = Vec::from_iter(trails.map(|one| NodeId(one.node_id)));
+    let members = region.node().status().members;
+    !ids.is_empty()
+        && !members.iter().any(|one| ids.contains(&one.id) || is_named(one.id, &one.member.name))
+}
+
 pub(super) async fn change_membership(
     region: &RegionServer,
     change: MembershipChange,
