@@ -147,9 +147,16 @@ def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(he
     eventually(remembered.exists, SETTLE_SECONDS, node.last_words)
     manifest, _ = zero_manifest(node)
     manifest.unlink()
+    node.environment["KEYSTEAD_HELM_RELEASE"] = "kms"
     node.start()
     await_voters(healing.nodes)
     node.client().encrypt(KeyId=key, Plaintext=b"healed")
+
+    def has_command_for_a_pod():
+        found = health.findings(node, "DataSetAside")
+        return any(one["Run"].startswith("rm ") for it in found for one in it["Commands"])
+
+    eventually(has_command_for_a_pod, SETTLE_SECONDS, node.last_words)
 
 
 def test_a_damaged_member_waits_for_a_quorum(healing):

@@ -367,7 +367,7 @@ impl Installation {
         } else {
             return print_escaped(
                 "Started the service. The node waits for its cluster. On the last machine, add \
-                 --create for a new cluster, or --restore for a lost one.",
+                 --create for a new cluster. For a lost one, add --restore on the next machine.",
             );
         };
         print_escaped("Started the service.")?;

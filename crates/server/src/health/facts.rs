@@ -24,3 +24,8 @@ impl Facts<'_> {
         self.served.server.settings.development.is_none() && !self.view.lineage().is_drill()
     }
 }
+
+/// Whether the node runs in a pod of the Helm chart, which has neither sudo nor systemd.
+pub(super) fn runs_in_chart() -> bool {
+    std::env::var_os("KEYSTEAD_HELM_RELEASE").is_some()
+}

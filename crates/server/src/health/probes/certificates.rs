@@ -43,7 +43,8 @@ fn certificate_expires(one: &Validity, prepared_host: Option<String>, now: UnixM
         return expires(Condition::CertificateExpires, one, next, now);
     };
     let next = "Install a new folder from the recovery kit. With tls.renew, the node renews by \
-                itself once it is unsealed and has a majority, unless its CA ends.";
+                itself once it is unsealed and has a majority, unless its CA ends or the cluster \
+                is a restored copy that has not replaced its original.";
     with_installation(expires(Condition::CertificateExpires, one, next, now), &host, now)
 }
 

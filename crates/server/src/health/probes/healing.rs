@@ -7,7 +7,7 @@ use keystead_lifecycle::cluster::read_member_claim;
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_raft::HUNG_DISK_AFTER;
 
-use crate::health::facts::Facts;
+use crate::health::facts::{Facts, runs_in_chart};
 use crate::readiness::Readiness;
 
 pub(super) fn waits(readiness: &Readiness) -> Option<Finding> {
@@ -36,7 +36,8 @@ pub(super) fn is_off(facts: &Facts<'_>) -> Option<Finding> {
         Finding::new(
             Condition::HealingOff,
             "Healing is off, so a dead voter, a damaged database or a leader's hung disk waits for a person.",
-            "Once all members run 0.6.0 or later, set `cluster.heal = true`, and restart one node at a time.",
+            "Once all members run 0.6.0 or later, set `cluster.heal = true` (with Helm, `heal`), and \
+             restart one node at a time.",
         )
     })
 }
@@ -74,7 +75,8 @@ fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
         )
         .with_detail("Nothing proves that the cluster has all keys of that database.");
     }
-    let command = format!("sudo rm -r '{}'", folder.replace('\'', r"'\''"));
+    let sudo = if runs_in_chart() { "" } else { "sudo " };
+    let command = format!("{sudo}rm -r '{}'", folder.replace('\'', r"'\''"));
     finding("Check the disk for faults, and delete the folder.")
         .with_command(Place::Member, command)
 }

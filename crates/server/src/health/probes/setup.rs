@@ -5,7 +5,7 @@ use keystead_state::View;
 use keystead_state::proto::{MachineRecord, SetupRecord};
 use keystead_types::Incarnation;
 
-use crate::health::facts::Facts;
+use crate::health::facts::{Facts, runs_in_chart};
 
 const OR_ACCEPT: &str = "If the difference is intended, run `keystead cluster accept-settings`.";
 
@@ -49,7 +49,7 @@ fn finding(
 ) -> Finding {
     let details = names.iter().map(|name| record.describe_difference(name, &own.settings));
     let cause = format!("{cause}: {}.", Vec::from_iter(details).join("; "));
-    if std::env::var_os("KEYSTEAD_HELM_RELEASE").is_some() {
+    if runs_in_chart() {
         let next = format!("Set the chart's values, and let all pods restart. {OR_ACCEPT}");
         return Finding::new(condition, cause, next);
     }
