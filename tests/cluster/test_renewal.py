@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 from cluster.machine_clock import needs_libfaketime
-from cluster.renewing_site import PASSPHRASE, prepared
+from cluster.renewing_site import PASSPHRASE, Site, prepared
 from cryptography import x509
 from support import health, sealing
 from support.certificates import DAY, Authority
@@ -103,6 +103,16 @@ def test_a_kit_of_release_0_5_gets_warnings_and_then_turns_renewal_on():
         health.see_end(node, "NodeIssuerMissing")
         site.clock.advance(400 * DAY)
         site.await_renewal()
+
+
+@pytest.mark.release
+def test_release_0_5_asks_for_a_newer_version_if_it_would_misread_a_kit(tmp_path):
+    site = Site(tmp_path, 1, FIFTH.program())
+    for name, option in {"transit": "--transit", "directory": "--backups=/mnt/backups"}.items():
+        site.prepare(name, "--kit=prod/recovery-kit.txt", option)
+        command = "cluster", "prepare", "old", "--kit=recovery-kit.txt"
+        assert "needs a newer version" in site.on_laptop(*command, program=FIFTH.program()).stderr
+    site.from_kit("new")
 
 
 def test_the_end_of_the_cas_is_announced_a_year_ahead_and_their_successors_overlap():

@@ -103,6 +103,10 @@ pub enum Certificates {
 
 impl Contents for Kit {
     const LABEL: &str = "KEYSTEAD RECOVERY KIT";
+
+    fn needs_release_0_6(&self) -> bool {
+        self.history.mentions_protocols() || self.buckets.backup_directory().is_some()
+    }
 }
 
 impl Kit {

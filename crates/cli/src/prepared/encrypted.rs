@@ -19,6 +19,8 @@ use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
 const FORMAT: u32 = 1;
+/// The layout is the same. At this number, release 0.5.0 asks for a newer version.
+const FORMAT_SINCE_0_6: u32 = 2;
 const LINE_BYTES: usize = 48;
 /// The root key of such a file belongs to no cluster.
 const NO_CLUSTER: [u8; 16] = [0; 16];
@@ -36,6 +38,11 @@ impl Drop for Secret {
 pub trait Contents: Serialize + DeserializeOwned {
     /// Appears in the marker lines, and is authenticated with the contents.
     const LABEL: &str;
+
+    /// Whether release 0.5.0 would misread these contents, or call them damaged.
+    fn needs_release_0_6(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Message)]
@@ -65,7 +72,7 @@ pub fn encrypt<T: Contents>(contents: &T, seal: &Seal) -> Result<String> {
     let wrapped = seal.wrap(&key, ClusterId::new(NO_CLUSTER))?;
     let json = Zeroizing::new(serde_json::to_vec(contents)?);
     let envelope = Envelope {
-        format: FORMAT,
+        format: if contents.needs_release_0_6() { FORMAT_SINCE_0_6 } else { FORMAT },
         seal_id: wrapped.seal_id,
         parameters: wrapped.parameters,
         check_value: wrapped.check_value,
@@ -91,7 +98,10 @@ pub fn read<T: Contents>(
     };
     let damaged = || format!("{name} is damaged or incomplete; use another copy");
     let envelope = decode(rest).with_context(damaged)?;
-    ensure!(envelope.format == FORMAT, "{name} needs a newer version of Keystead");
+    ensure!(
+        [FORMAT, FORMAT_SINCE_0_6].contains(&envelope.format),
+        "{name} needs a newer version of Keystead"
+    );
     let wrapped = WrappedRootKey {
         seal_id: envelope.seal_id,
         parameters: envelope.parameters,

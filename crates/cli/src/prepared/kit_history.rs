@@ -48,6 +48,10 @@ impl KitHistory {
         values.dedup();
     }
 
+    pub fn mentions_protocols(&self) -> bool {
+        self.0.contains_key(&Setting::Protocols)
+    }
+
     pub fn changes_from(&self, installed: &Self) -> Changes {
         let mut changes = Changes::default();
         for (setting, installed) in &installed.0 {

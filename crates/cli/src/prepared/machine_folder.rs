@@ -73,6 +73,10 @@ pub struct MemberSecrets {
 
 impl Contents for MachineSecrets {
     const LABEL: &str = "KEYSTEAD MACHINE SECRETS";
+
+    fn needs_release_0_6(&self) -> bool {
+        self.history.mentions_protocols() || self.backup_directory.is_some()
+    }
 }
 
 pub struct MachineFolder {
