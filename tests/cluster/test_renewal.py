@@ -75,6 +75,23 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         site.wait(lambda: site.renews(ADMIN))
 
 
+def test_a_profile_in_its_first_year_outlasts_the_loss_of_its_renewal():
+    with prepared() as site:
+        [node] = site.nodes
+        node.done("operator", "renewal", "on")
+        node.done("backup", "create", site.folder / "backup")
+        site.clock.advance(40 * DAY)
+        site.wait(lambda: site.renews(ADMIN))
+        site.stop()
+        shutil.rmtree(node.data)
+        node.done("backup", "restore", site.folder / "backup", "--yes")
+        site.start()
+        done = site.use(ADMIN, "operator", "renewal", "on")
+        assert done.returncode == 0, done.stderr
+        site.clock.advance(40 * DAY)
+        site.wait(lambda: site.renews(ADMIN))
+
+
 @pytest.mark.release
 def test_a_kit_of_release_0_5_gets_warnings_and_then_turns_renewal_on():
     with prepared(first_program=FIFTH.program()) as site:

@@ -137,10 +137,27 @@ impl NodeArguments {
             node.ca_file = self.ca.clone().unwrap_or(node.ca_file);
             node.certificate_file = self.cert.clone().unwrap_or(node.certificate_file);
             node.key_file = self.key.clone().unwrap_or(node.key_file);
-        } else if subject == Subject::Cluster {
-            return operator_profile::connect_to_any(folder, &node).await;
         }
-        match AdminClient::connect_remote(&node).await {
+        let error = match self.connect_as(folder, &node, subject).await {
+            Ok(client) => return Ok(client),
+            Err(error) => error,
+        };
+        let first = profile_renewal::fallback_after(&error, folder).filter(|_| self.cert.is_none());
+        let Some(first) = first else { return Err(error) };
+        node.certificate_file = first;
+        self.connect_as(folder, &node, subject).await.or(Err(error))
+    }
+
+    async fn connect_as(
+        &self,
+        folder: &Path,
+        node: &RemoteNode,
+        subject: Subject,
+    ) -> Result<AdminClient> {
+        if self.address.is_none() && subject == Subject::Cluster {
+            return Box::pin(operator_profile::connect_to_any(folder, node)).await;
+        }
+        match AdminClient::connect_remote(node).await {
             Err(error @ AdminClientError::Unreachable { .. }) if self.address.is_none() => {
                 bail!(
                     "{error}. This command is about one node. To ask another machine, add --address HOST:9473"

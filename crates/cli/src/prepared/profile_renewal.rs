@@ -4,15 +4,15 @@
 
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, fchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::RenewCertificateRequest;
 use keystead_health::NOTICE_MS;
 use keystead_lifecycle::renewal::{is_due, stems_from_kit, to_pem};
-use keystead_net::certificate_facts::{CertificateFacts, machine_time};
+use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA, machine_time};
 use tempfile::NamedTempFile;
 
 use super::operator_profile::CERTIFICATE_FILE;
@@ -20,6 +20,18 @@ use crate::secret::warn;
 
 /// In an outage, a command must not wait long for something that can be done next time.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Keeps the certificate from the kit, which a cluster accepts without a record of its renewal.
+const FIRST_CERTIFICATE_FILE: &str = "operator-first.crt";
+
+/// Returns the file of the profile's first certificate, if `error` may come from a restore that has
+/// lost its renewal.
+pub fn fallback_after(error: &anyhow::Error, folder: &Path) -> Option<PathBuf> {
+    let renewed = folder.join(CERTIFICATE_FILE).canonicalize().ok()?;
+    let first = renewed.with_file_name(FIRST_CERTIFICATE_FILE);
+    let is_valid = CertificateFacts::from_file(&first).first()?.is_valid_at(machine_time());
+    // A reset can overtake the node's TLS alert, so a refusal has no error of its own.
+    (is_valid && error.is::<AdminClientError>()).then_some(first)
+}
 
 pub async fn renew_if_due(client: &mut AdminClient, folder: &Path) {
     let (file, now) = (folder.join(CERTIFICATE_FILE), machine_time());
@@ -38,20 +50,34 @@ pub async fn renew_if_due(client: &mut AdminClient, folder: &Path) {
 async fn renew(client: &mut AdminClient, file: &Path, old: &CertificateFacts) -> Result<()> {
     let file = file.canonicalize()?;
     // This comes first, so that the cluster issues nothing for a profile that is read-only.
+    let draft = draft_like(&file)?;
+    let asking = client.operators().renew_certificate(RenewCertificateRequest {});
+    let answer = tokio::time::timeout(TIMEOUT, asking).await.context("the node did not answer")?;
+    let text = answer.into_message()?.certificate;
+    let new = check_answer(&text, old)?;
+    if old.issuer.starts_with(KIT_OPERATOR_CA) {
+        let first = to_pem(std::slice::from_ref(old));
+        save(draft_like(&file)?, &first, &file.with_file_name(FIRST_CERTIFICATE_FILE))?;
+    }
+    save(draft, &new, &file)
+}
+
+fn draft_like(file: &Path) -> Result<NamedTempFile> {
     let draft = NamedTempFile::new_in(file.parent().context("it has no folder")?);
-    let mut draft = draft.context("its folder cannot be written")?;
+    let draft = draft.context("its folder cannot be written")?;
     // Under sudo, the file must remain its owner's.
     let before = file.metadata()?;
     draft.as_file().set_permissions(before.permissions())?;
     if rustix::process::geteuid().is_root() {
         fchown(draft.as_file(), Some(before.uid()), Some(before.gid()))?;
     }
-    let asking = client.operators().renew_certificate(RenewCertificateRequest {});
-    let answer = tokio::time::timeout(TIMEOUT, asking).await.context("the node did not answer")?;
-    let text = answer.into_message()?.certificate;
-    draft.write_all(check_answer(&text, old)?.as_bytes())?;
+    Ok(draft)
+}
+
+fn save(mut draft: NamedTempFile, text: &str, file: &Path) -> Result<()> {
+    draft.write_all(text.as_bytes())?;
     draft.as_file().sync_all()?;
-    draft.persist(&file)?;
+    draft.persist(file)?;
     Ok(())
 }
 
