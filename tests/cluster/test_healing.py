@@ -137,7 +137,8 @@ def test_data_whose_history_was_not_compared_is_to_be_kept(healing):
     health.see_end(node, "DataSetAside")
 
 
-def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(healing):
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(healing, by_hand):
     node = healing.followers[0]
     key, remembered = new_key(node), node.data / "remembered-seeds"
     node.own = {"cluster": {"seeds": [node.peers]}}
@@ -146,7 +147,10 @@ def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(he
     node.configure().start()
     eventually(remembered.exists, SETTLE_SECONDS, node.last_words)
     manifest, _ = zero_manifest(node)
-    manifest.unlink()
+    if by_hand:
+        node.done("recover", "--yes")
+    else:
+        manifest.unlink()
     node.environment["KEYSTEAD_HELM_RELEASE"] = "kms"
     node.start()
     await_voters(healing.nodes)

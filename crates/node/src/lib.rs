@@ -8,7 +8,7 @@ pub mod declared;
 pub mod dev;
 pub mod earlier_cluster;
 pub mod production;
-mod remembered_seeds;
+pub mod remembered_seeds;
 mod renewals;
 pub mod serve;
 pub mod setup;

@@ -1,5 +1,5 @@
-//! The addresses of the other members, in a file beside the database. A node that heals needs them
-//! once all machines in `cluster.seeds` have been replaced.
+//! The addresses of the other members, in a file beside the database. Healing and `keystead recover`
+//! need them once all machines in `cluster.seeds` have been replaced.
 //!
 //! They are only hints: whoever answers must prove the join secret.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use keystead_audit_store::replace_file;
 use keystead_config::Config;
-use keystead_lifecycle::recovery::damaged_data;
+use keystead_lifecycle::recovery::{damaged_data, inspect, leftover_data};
 use keystead_region::region::RegionServer;
 
 const FILE_NAME: &str = "remembered-seeds";
@@ -22,7 +22,7 @@ fn first_line(config: &Config) -> String {
 }
 
 /// Returns the remembered addresses, and then the other seeds of the configuration.
-pub(crate) fn all_seeds(config: &Config) -> Vec<String> {
+pub fn all_seeds(config: &Config) -> Vec<String> {
     let text = std::fs::read_to_string(config.data_dir.join(FILE_NAME)).unwrap_or_default();
     let lines = text.strip_prefix(first_line(config).as_str()).unwrap_or_default().lines();
     let mut seeds = Vec::from_iter(lines.map(str::to_owned));
@@ -34,10 +34,14 @@ pub(crate) fn all_seeds(config: &Config) -> Vec<String> {
     seeds
 }
 
-/// Adds the remembered addresses to the seeds of a node that has set a damaged database aside.
+/// Adds the remembered addresses to the seeds of a node that has set a damaged database aside, or
+/// that `keystead recover` has prepared to join.
 pub(crate) fn add_after_damage(config: &Config) -> Config {
     let mut extended = config.clone();
-    if config.cluster.heals && damaged_data(&config.data_dir).is_ok_and(|all| !all.is_empty()) {
+    let dir = &config.data_dir;
+    let has_healed = damaged_data(dir).is_ok_and(|all| !all.is_empty());
+    let has_old_data = leftover_data(dir).is_ok_and(|all| !all.is_empty());
+    if config.cluster.heals && (has_healed || (has_old_data && matches!(inspect(dir), Ok(None)))) {
         extended.cluster.seeds = all_seeds(config);
     }
     extended

@@ -8,6 +8,7 @@ use keystead_config::Config;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::cluster::{MemberState, StateAnswer, ask_for_state};
 use keystead_lifecycle::recovery::RecoverySource;
+use keystead_node::remembered_seeds::all_seeds;
 use keystead_node::setup::read_join_credential;
 use keystead_recovery::{NodeReport, Problem, RootKeys, SourceKind, Survey, Unread};
 use tokio::net::{TcpStream, ToSocketAddrs};
@@ -116,6 +117,10 @@ impl<'a> Members<'a> {
 
     fn addresses(&self, survey: &Survey) -> BTreeSet<String> {
         let mut found = BTreeSet::from_iter(self.config.cluster.seeds.iter().cloned());
+        // A damaged database names no members, and the seeds may have been replaced since.
+        if survey.local_node().is_none() {
+            found.extend(all_seeds(self.config));
+        }
         // A node that serves knows its members, but its backup does not name them.
         if survey.local_node().is_some_and(|node| node.serves) {
             found.extend(self.own_address());
