@@ -21,7 +21,9 @@ def test_members_renew_after_a_year_off_and_a_wrong_clock_but_not_after_their_re
         *kept, removed = site.nodes
         site.stop()
         site.clock.advance(400 * DAY)
+        assert removed.run("config", "check").stderr.count("certificate expired") == 1
         site.start().await_renewal()
+        site.wait(lambda: "certificate expired" not in removed.run("config", "check").stderr)
         for days in (1000, -1000):
             site.clock.advance(days * DAY)
             site.await_renewal()

@@ -28,6 +28,7 @@ mod tests;
 mod timings;
 mod transit;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -198,9 +199,9 @@ impl Config {
             );
         }
         let certificates = self.tls.iter().chain(self.admin.as_ref().map(|admin| &admin.tls));
-        let of_kmip =
-            self.kmip.as_ref().map(|kmip| &kmip.tls).filter(|own| self.tls.as_ref() != Some(own));
-        for (certificate, _) in certificates.chain(of_kmip) {
+        let of_kmip = self.kmip.as_ref().map(|kmip| &kmip.tls);
+        let files: BTreeSet<_> = certificates.chain(of_kmip).map(|(file, _)| file).collect();
+        for certificate in files {
             let served = keystead_lifecycle::renewal::served_file(certificate, &self.data_dir);
             warnings.extend(keystead_net::tls::certificate_warnings(&served).into_iter().flatten());
         }
