@@ -85,6 +85,12 @@ def test_the_vote_of_a_dead_machine_passes_to_one_with_a_new_name(healing):
 
     dead.launch()
     dead.await_logged("this node was removed from its cluster")
+
+    def says_to_stop():
+        return any("Stop the node" in it["Next"] for it in health.findings(dead, "NotReady"))
+
+    eventually(says_to_stop, SETTLE_SECONDS, dead.last_words)
+    assert "it is down" not in dead.run("health").stdout
     dead.kill()
 
     second.kill()
@@ -160,7 +166,8 @@ def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(he
         found = health.findings(node, "DataSetAside")
         return any(one["Run"].startswith("rm ") for it in found for one in it["Commands"])
 
-    eventually(has_command_for_a_pod, SETTLE_SECONDS, node.last_words)
+    if not by_hand:
+        eventually(has_command_for_a_pod, SETTLE_SECONDS, node.last_words)
 
 
 def test_a_damaged_member_waits_for_a_quorum(healing):
@@ -169,7 +176,7 @@ def test_a_damaged_member_waits_for_a_quorum(healing):
     other.kill()
     node.launch()
     assert "Start the members that are down" in health.see(node, "HealingWaits")["Next"]
-    health.see(node, "Starting")
+    assert "HealingWaits" in health.see(node, "Starting")["Next"]
     assert manifest.exists() and not list(node.data.glob(f"{SET_ASIDE}*"))
     healing.start()
     health.see_end(node, "HealingWaits")

@@ -58,9 +58,14 @@ async fn ask(readiness: &Readiness, node: &Node, other: MemberStatus) -> Answer 
                 None => "this release cannot read its answer".to_owned(),
             }
         }
+        Err(_) if was_removed(readiness) => "this node was removed from its cluster".to_owned(),
         Err(error) => format!("it is down, sealed, cut off or older than 0.6.0 ({error})"),
     };
     Answer::missing(other.member.name, reason)
+}
+
+fn was_removed(readiness: &Readiness) -> bool {
+    readiness.regions().unwrap_or_default().iter().any(|served| served.enrolment.was_removed())
 }
 
 /// Finds out who answers, with a request that older releases know too.

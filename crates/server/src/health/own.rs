@@ -112,6 +112,10 @@ fn conclude(readiness: &Readiness, mut found: Vec<Finding>, is_complete: bool) -
 }
 
 fn not_started(readiness: &Readiness) -> Finding {
+    if readiness.healing_obstacle().is_some() {
+        let next = "Take the next step of HealingWaits.";
+        return Finding::new(Condition::Starting, "The node cannot finish its start.", next);
+    }
     let Some(seals) = readiness.unseal_gate().and_then(|gate| gate.seals_while_sealed()) else {
         return Finding::of(Condition::Starting);
     };

@@ -31,7 +31,10 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     }
     let reason = failed.map(|check| check.reason).unwrap_or_default();
     let mut found = Vec::from_iter(conditions.into_iter().map(|one| describe(facts, one, &reason)));
-    found.extend(silent_members(facts));
+    // The members refuse a removed node, however well they are.
+    if !facts.served.enrolment.was_removed() {
+        found.extend(silent_members(facts));
+    }
     found.extend(facts.readiness.health.notes().trends.findings());
     found
 }
@@ -64,6 +67,12 @@ fn state(facts: &Facts<'_>, failed: Option<&FailedCheck>) -> ServiceState {
 fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
     let (found, faults) = (Finding::of(condition), facts.served.enrolment.address_faults());
     match condition {
+        Condition::NotReady if facts.served.enrolment.was_removed() => Finding::new(
+            condition,
+            "The node was removed from its cluster, so it serves no requests.",
+            "Stop the node. If it shall be a member again, move its data directory aside, and \
+             start it. Keep that directory: it may have audit records that the cluster lacks.",
+        ),
         Condition::NotReady | Condition::AuditFailing => found.with_reason(reason),
         Condition::SeparateClusters => found.with_reason(&faults.other_clusters.join("; ")),
         Condition::SharedAddress => found.with_reason(&faults.shared_addresses.join("; ")),

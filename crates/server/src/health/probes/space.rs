@@ -10,8 +10,8 @@ use keystead_types::UnixMillis;
 
 use crate::health::facts::Facts;
 
-const MAKE_ROOM: &str =
-    "Enlarge the disk, or remove other programs' files and old snapshots from it.";
+const MAKE_ROOM: &str = "Enlarge the disk, or remove other programs' files and the file system's snapshots. \
+     Keep the node's own folder `snapshots`.";
 
 pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
     let trail = &facts.served.audit;
