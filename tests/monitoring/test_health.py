@@ -52,7 +52,9 @@ def test_a_follower_answers_for_a_busy_cluster_and_for_a_sealed_member():
         for node in cluster.nodes:
             assert problems_begun(node) == before[node.name]
         assert health.ask(asked)["Asked"] == [node.name for node in cluster.nodes]
-        assert asked.done("health").startswith("KEYSTEAD OK: ")
+        printed = asked.done("health")
+        assert printed.startswith("KEYSTEAD OK: ")
+        assert "HealingOff on node-1, node-2, node-3 (advice)" in printed
 
         sealed.done("seal", "now")
         finding = health.see(sealed, "Sealed")

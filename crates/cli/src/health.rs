@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::HealthRequest;
-use keystead_health::{Answer, Status};
+use keystead_health::{Answer, Finding, Severity, Status};
 
 use crate::arguments::ShowNodeArguments;
 use crate::output::{self, OutputFormat};
@@ -40,7 +40,7 @@ pub fn print(heading: &str, answer: &Answer) -> Result<()> {
     for one in &answer.not_asked {
         output::print_escaped(&format!("Could not ask {}: {}", one.member, one.reason))?;
     }
-    for one in &answer.findings {
+    for one in join_equal_advice(&answer.findings) {
         let mut lines = vec![
             String::new(),
             format!("{} ({}): {}", one.title(), one.severity.label(), one.cause),
@@ -53,6 +53,20 @@ pub fn print(heading: &str, answer: &Answer) -> Result<()> {
         lines.iter().try_for_each(|line| output::print_escaped(line))?;
     }
     Ok(())
+}
+
+/// Names all members with the same advice in one finding, so that advice does not bury the problems.
+fn join_equal_advice(findings: &[Finding]) -> Vec<Finding> {
+    let without_member = |one: &Finding| Finding { member: None, ..one.clone() };
+    let groups = findings.chunk_by(|one, next| {
+        one.severity == Severity::Advice && without_member(one) == without_member(next)
+    });
+    let join = |group: &[Finding]| {
+        let members = Vec::from_iter(group.iter().filter_map(|one| one.member.as_deref()));
+        let member = (!members.is_empty()).then(|| members.join(", "));
+        group.first().map(|first| Finding { member, ..first.clone() })
+    };
+    groups.filter_map(join).collect()
 }
 
 /// Names the problems on standard error, for a command whose output is something else.
