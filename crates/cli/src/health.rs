@@ -19,7 +19,9 @@ pub async fn run(arguments: ShowNodeArguments) -> Result<ExitCode> {
     // A monitor reads only standard output, so a failure is an answer too.
     let answer = asking.await.unwrap_or_else(|error| {
         let reason = keystead_config::redact::redact_text(&format!("{error:#}"));
-        Answer::missing("the cluster", format!("{reason}. On a node, run `keystead diagnose`"))
+        let next = "On a node, run `keystead diagnose`. If all machines are gone for good, see \
+                    docs/recover/lost-site.md";
+        Answer::missing("the cluster", format!("{reason}. {next}"))
     });
     if arguments.output == OutputFormat::Json {
         output::print_object(true, &answer.to_json())?;

@@ -71,6 +71,9 @@ fn expiring_client(facts: &Facts<'_>, client: &KmipClientRecord, end: UnixMillis
         let remove = format!("keystead kmip remove {} --yes", lower_hex(&client.fingerprint));
         found
             .with_detail("The client has connected with a newer certificate.")
+            .with_detail(
+                "If several machines share the old one, first check that all have changed.",
+            )
             .with_command(Place::Operator, remove)
     } else if !successors.is_empty() {
         found.with_detail("A newer certificate is enrolled, but the client has not used it yet.")

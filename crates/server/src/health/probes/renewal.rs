@@ -80,8 +80,9 @@ fn operator_expires(operator: &OperatorExpiry, now: UnixMillis) -> Option<Findin
     let tense = if end < now { "expired at" } else { "is valid until" };
     let cause = format!("The last known certificate of operator {name} {tense} {end}.");
     let next = if operator.is_from_kit {
-        "While renewal is on, any command with the unexpired profile renews it. Otherwise write a \
-         new profile, and use it once. If the operator has left, exclude the name."
+        "While renewal is on, `keystead health` with the unexpired profile renews it, until its \
+         CA ends. Otherwise write a new profile, and use that from now on. \
+         If the operator has left, exclude the name."
     } else {
         "Issue a new certificate, and use it once. If the operator has left, exclude the name."
     };
@@ -120,11 +121,16 @@ fn kit_ca_expires(facts: &Facts<'_>) -> Option<Finding> {
     let end = of_nodes.filter(is_near).into_iter().chain(of_operators).min()?;
     let has_successor = certificates.has_successor_ca && of_operators.is_none();
     let (step, next) = if has_successor {
-        ("use", "Once all clients and profiles have the new ca.pem, let the successor sign.")
+        (
+            "use",
+            "Once all clients and profiles have the new ca.pem, let the successor sign. Then keep \
+             the new kit as recovery-kit.txt, also outside the site: older kits end with their CA.",
+        )
     } else {
         (
             "add",
-            "Add successors, keep the new kit, and give its ca.pem to all clients and profiles.",
+            "Add successors, keep the new kit as recovery-kit.txt, and give its ca.pem to all \
+             clients and profiles. Restart the gateways and other clients that read it only once.",
         )
     };
     let cause = format!("A CA of the recovery kit ends at {end}, and so do its certificates.");
