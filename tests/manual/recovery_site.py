@@ -13,6 +13,7 @@ DATA = "/var/lib/keystead"
 SYSTEMCTL = f"""#!/bin/bash
 exec 9>/tmp/node.lock
 case "$*" in
+*"restart keystead") "$0" stop keystead && exec "$0" start keystead ;;
 *"start keystead")
   flock --nonblock 9 || exit 0
   trap '' HUP
@@ -20,7 +21,7 @@ case "$*" in
   echo $! >/tmp/node.pid ;;
 *"stop keystead") flock --nonblock 9 || {{ kill "$(cat /tmp/node.pid)"; flock 9; }} ;;
 *"kill keystead") flock --nonblock 9 || {{ kill -KILL "$(cat /tmp/node.pid)"; flock 9; }} ;;
-*"enable keystead") ;;
+*"enable keystead" | daemon-reload) ;;
 *) exit 1 ;;
 esac
 """
