@@ -112,7 +112,8 @@ impl Authority {
         leaf.not_after = leaf.not_after.min(OffsetDateTime::from_unix_timestamp(self.expires)?);
         ensure!(
             leaf.not_after > OffsetDateTime::now_utc(),
-            "a CA of the kit has expired; add --replace ca,operator-ca"
+            "a CA of the kit has expired. Name the kit that --successor use has written. If there \
+             is none, add --replace ca,operator-ca, and give all clients the new ca.pem"
         );
         leaf.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         leaf.extended_key_usages = vec![usage];
