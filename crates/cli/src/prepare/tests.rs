@@ -330,7 +330,8 @@ fn the_profile_of_a_reader_has_the_role_and_no_other_secret() {
         assert!(text.contains("carol"));
         assert_eq!(text.contains(keystead_admin_api::READER_URI), is_reader);
         assert!(!laptop.read(&format!("{option}/aws-config")).contains("access_key"));
-        assert_eq!(fs::read_dir(laptop.path(option)).unwrap().count(), 6);
+        assert!(laptop.path(option).join("machine-addresses").is_file());
+        assert_eq!(fs::read_dir(laptop.path(option)).unwrap().count(), 7);
     }
     for (more, reason) in [
         ("--reader admin", "administrator's profile"),
