@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::{StreamExt, future, stream};
+use futures::{Stream, StreamExt, future, stream};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::traits::{
     AppendRequests, AppendResponses, CancelSignal, ConnectionPurpose, LeaderTransferRequest,
@@ -131,6 +131,23 @@ impl Route {
             && self.network.is_current_boot(to.0, to.1)
     }
 
+    /// Waits for a stream's next answer, and notices a crash of the receiver as keep-alive pings do.
+    /// The tasks of a crashed node do not end the stream while they wait for a hung disk.
+    async fn next_answer<T>(
+        &self,
+        boot_id: BootId,
+        answers: &mut (impl Stream<Item = Result<T, NoAnswer>> + Unpin),
+    ) -> Option<Result<T, NoAnswer>> {
+        loop {
+            if let Ok(answer) = timeout(KEEP_ALIVE_TIMEOUT, answers.next()).await {
+                return answer;
+            }
+            if !self.network.is_current_boot(self.to, boot_id) {
+                return Some(Err(NoAnswer("the connection is lost".into())));
+            }
+        }
+    }
+
     /// Sends a request and waits for the response. Delivery continues if the caller cancels.
     async fn call<T, F>(
         &self,
@@ -205,7 +222,7 @@ impl Peer for SimPeer {
             let (route, broken) = (route.clone(), Arc::clone(&broken));
             async move {
                 let mut answers = answers?;
-                let error = match answers.next().await {
+                let error = match route.next_answer(boot_id, &mut answers).await {
                     Some(Ok(answer)) if route.deliver_stream_message(boot_id, false).await => {
                         return Some((Ok(answer), Some(answers)));
                     }
