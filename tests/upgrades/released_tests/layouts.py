@@ -111,6 +111,9 @@ class ProjectPerFolder(Layout):
                 *(f"cluster/{test}" for test in AUDITED_UPGRADES + DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["conformance/test_reference.py"],
+            "after the other tests of its file, it also fails with the program 0.5.0": [
+                "conformance/test_audit_commands.py::TestFiles::test_several_files_are_merged"
+            ],
         }
 
     def project_of(self, file: str) -> str:
