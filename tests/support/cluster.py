@@ -138,7 +138,7 @@ class Member(Server):
     def output(self):
         """The log and the audit trail of the process: all that it wrote."""
         trail = self.folder / "audit.json"
-        return super().output() + (whole_lines(trail) if trail.exists() else "")
+        return super().output() + (whole_lines(trail) if trail.is_file() else "")
 
     def last_words(self):
         """How its process ended, if it did, and the end of its log, for the text of a failure."""
