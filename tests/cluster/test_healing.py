@@ -125,22 +125,21 @@ def test_a_member_with_a_zeroed_manifest_joins_under_a_new_id(healing):
 
 
 @pytest.mark.slow
-def test_data_whose_history_was_not_compared_is_to_be_kept(healing):
+def test_a_member_that_cannot_show_its_history_waits_for_an_operator(healing):
     node = healing.followers[0]
+    key = new_key(node)
     zero_manifest(node)
     (node.data / "db/promised").unlink()
+    node.launch()
+    refusal = "does not know the last log entry"
+    eventually(lambda: refusal in node.output(), SETTLE_SECONDS, node.last_words)
+    assert not list(node.data.glob(f"{SET_ASIDE}*"))
+
+    node.kill()
+    node.done("recover", "--yes")
     node.start()
     await_voters(healing.nodes)
-
-    def says_to_keep():
-        finding = health.see(node, "DataSetAside")
-        assert not finding["Commands"]
-        return "other storage" in finding["Next"]
-
-    eventually(says_to_keep, SETTLE_SECONDS, node.last_words)
-    [aside] = node.data.glob(f"{SET_ASIDE}*")
-    aside.rename(node.folder / "kept")
-    health.see_end(node, "DataSetAside")
+    node.client().encrypt(KeyId=key, Plaintext=b"joined")
 
 
 @pytest.mark.parametrize("by_hand", [False, True])
