@@ -45,10 +45,11 @@ def test_throttling(pass_minutes):
 
 def test_frequent_elections(pass_minutes):
     with running(size=2) as cluster:
-        node = cluster.nodes[0]
+        node, other = cluster.nodes
         pass_minutes(node, 6, lambda: cluster.followers[0].lead())
         health.see(node, "FrequentElections")
-        pass_minutes(node, 15)
+        # Each member counts the elections, and must notice that the minutes pass.
+        pass_minutes(node, 20, lambda: other.get("metrics"))
         health.see_end(node, "FrequentElections")
 
 
