@@ -72,6 +72,8 @@ def test_an_appliance_gets_in_with_its_own_certificate_until_that_is_removed(
             wire.get(uid)
     with enrol(node, "array", "--key", "alias/kmip/array", command="renew").connect(node) as wire:
         assert wire.locate() == [uid]
+    # Health would warn of this certificate in the next test.
+    assert run(node, "kmip", "remove", "mine", "--yes", **stranger).returncode == 0
 
 
 def test_a_certificate_that_was_enrolled_by_fingerprint_warns_of_its_end(cluster, node, tmp_path):
