@@ -221,6 +221,7 @@ def test_one_wrong_clock(region, role, attack):
                 clock = replicated(node)
                 off.append(max(before - clock, clock - region.now()))
         eventually(lambda: leader.metric(OFFSET) > 2, 30, lambda: "no alert would fire")
+        assert cluster.await_leader() is leader, "an election because of a clock"
         health.see(leader, "ClockOffset")
     finally:
         region.turn(wrong, 0)
@@ -229,7 +230,6 @@ def test_one_wrong_clock(region, role, attack):
     assert not any(watch.early for watch in watches), [watch.early for watch in watches]
     assert not any(watch.late for watch in watches), [watch.late for watch in watches]
     assert max(off) < TOLERANCE
-    assert cluster.await_leader() is leader, "an election because of a clock"
     alarms = [line for line in leader.output().splitlines() if ALARM in line]
     assert any(wrong.node_id in line for line in alarms)
     eventually(lambda: leader.metric(OFFSET) == 0, 30, lambda: "the alert would never end")
