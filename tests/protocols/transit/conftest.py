@@ -41,6 +41,8 @@ def cluster(tmp_path_factory):
     settings = {
         "transit": {"account": ACCOUNT, "mounts": ["transit", "other"]},
         "oidc.issuer": [{"url": ISSUER.url, "jwks_file": str(keys)}],
+        # On a busy machine, this log delays heartbeats for longer than the default allows.
+        "cluster": {"election_timeout": "2s"},
     }
     with running(settings, {"KEYSTEAD_LOG": "trace"}) as cluster:
         register(cluster.nodes[0])
