@@ -67,7 +67,7 @@ fn is_host(text: &str) -> bool {
 }
 
 /// Returns no machines for a profile without the list, or if the list lacks the operators' node.
-/// Somebody has then pointed the folder elsewhere, perhaps at a restored copy with the same CA and
+/// A user has then pointed the folder elsewhere, perhaps at a restored copy with the same CA and
 /// credentials. A change that is meant for that copy must not reach the machines of the list.
 pub fn read(folder: &Path) -> Result<Vec<Machine>> {
     let path = folder.join(FILE);

@@ -280,7 +280,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_timeout_leaves_the_outcome_open_only_after_connecting() {
-        // The kernel accepts the connections, but nobody answers a handshake or a request.
+        // The kernel accepts the connections, but no server answers a handshake or a request.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         for (scheme, is_sent) in [("https", false), ("http", true)] {
             let url: Uri = format!("{scheme}://{}", silent.local_addr().unwrap()).parse().unwrap();

@@ -179,7 +179,7 @@ struct CertificateFiles {
     cert: PathBuf,
     key: PathBuf,
     provider: Arc<CryptoProvider>,
-    /// Whoever changes `current` holds this lock.
+    /// A thread must hold this lock to change `current`.
     installed: Mutex<Vec<CertificateFacts>>,
     current: ArcSwap<CertifiedKey>,
 }

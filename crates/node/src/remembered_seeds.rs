@@ -1,7 +1,7 @@
 //! The addresses of the other members, in a file beside the database. Healing and `keystead recover`
 //! need them once all machines in `cluster.seeds` have been replaced.
 //!
-//! They are only hints: whoever answers must prove the join secret.
+//! They are only hints: the node that answers must prove the join secret.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -14,7 +14,7 @@ pub(crate) struct HealthState {
     pub on_disk: ProbeGroup,
 }
 
-/// Nobody blocks or waits while holding these.
+/// No task blocks or waits while it holds these.
 #[derive(Default)]
 pub(crate) struct Notes {
     /// The name and the seeds in the node's configuration.

@@ -63,7 +63,7 @@ impl AdminClient {
         self.inner.review(request).await.into_message()
     }
 
-    /// Chooses a node again, unless this one is ready. Returns whether it has connected anew.
+    /// Chooses a node again, unless this one is ready. Returns whether it has reconnected.
     async fn leave_failed_node(&mut self) -> bool {
         let nodes = self.substitutes.clone();
         if nodes.len() < 2 || self.status().await.is_ok_and(|status| status.not_ready.is_empty()) {

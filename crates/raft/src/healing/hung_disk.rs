@@ -1,4 +1,4 @@
-//! A leader whose disk hangs hands over. It still sends heartbeats, so nobody would replace it.
+//! A leader whose disk hangs hands over. It still sends heartbeats, so no election would begin.
 
 use std::sync::Arc;
 use std::time::Duration;

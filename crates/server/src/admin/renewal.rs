@@ -41,7 +41,7 @@ impl AdminService {
         let PresentedCertificate { certificate, holder, trust } = &*presented;
         let (served, now) = (self.served_region("")?, machine_time());
         let region = &served.server;
-        // Commands ask by themselves, so a refusal that tells and changes nothing has no record.
+        // Commands ask automatically, so a refusal that reveals and changes nothing is not recorded.
         trust.check_renewal(&region.view(), certificate, now).map_err(failed_precondition)?;
         if served.enrolment.was_removed() || region.node().leader().is_none() {
             return Err(Status::unavailable("a renewal needs a member that has a majority"));
