@@ -231,7 +231,8 @@ def test_what_expires_soon(site):
     of_chain = f'keystead_ca_expiry_timestamp_seconds{{file="{chain}"}}'
     of_material = f"keystead_key_material_expiry_timestamp_seconds{IN_REGION}"
     assert (days_left(of_chain), days_left(of_material)) == (3, 2)
-    assert health.see(node, "KeyMaterialExpires")["Subject"] == keys[2]["Arn"]
+    finding = health.see(node, "KeyMaterialExpires")
+    assert (finding["Subject"], finding["Severity"]) == (keys[2]["Arn"], "Warning")
 
     import_material(kms, keys[2], bytes(32))
     site.authority.issue(dns=["localhost"], ends=20 * DAY).write(chain, key_file)

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use keystead_health::{Finding, Journal, Trends};
-use keystead_types::NodeId;
+use keystead_types::{AccountId, NodeId};
 
 #[derive(Default)]
 pub(crate) struct HealthState {
@@ -20,6 +20,8 @@ pub(crate) struct Notes {
     /// The name and the seeds in the node's configuration.
     pub name: Option<String>,
     pub seeds: Vec<String>,
+    /// The account that the node's KMIP listener serves, if it has one.
+    pub kmip_account: Option<AccountId>,
     /// Why the last check of readiness failed, if it did.
     pub not_ready: Option<FailedCheck>,
     /// Since when each silent member has not answered this node.

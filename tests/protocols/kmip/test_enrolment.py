@@ -72,7 +72,8 @@ def test_an_appliance_gets_in_with_its_own_certificate_until_that_is_removed(
             wire.get(uid)
     with enrol(node, "array", "--key", "alias/kmip/array", command="renew").connect(node) as wire:
         assert wire.locate() == [uid]
-    # Health would warn of this certificate in the next test.
+    # The other account's certificate ends in two days, but no listener serves that account.
+    eventually(lambda: not health.findings(node, "KmipCertificateExpires"), 10, node.last_words)
     assert run(node, "kmip", "remove", "mine", "--yes", **stranger).returncode == 0
 
 

@@ -93,6 +93,7 @@ impl Frontend {
         readiness: Arc<Readiness>,
         options: FrontendOptions,
     ) -> Self {
+        readiness.health.notes().kmip_account = options.kmip_account;
         let grpc = grpc_standard::StandardServices::new(readiness.clone());
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::default(), FairScheduler::new());

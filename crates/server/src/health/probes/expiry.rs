@@ -1,7 +1,7 @@
 //! What expires besides the cluster's own certificates: imported key material, and KMIP clients.
 
 use keystead_access::resource::key_arn;
-use keystead_health::{Condition, Finding, NOTICE_MS, Place};
+use keystead_health::{Condition, Finding, NOTICE_MS, Place, Severity};
 use keystead_state::proto::KmipClientRecord;
 use keystead_types::{UnixMillis, lower_hex};
 
@@ -17,10 +17,14 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     for key in keys_expiring_by(facts.view, horizon).take(MAX_NAMED) {
         let arn = key_arn(facts.served.server.name(), key).to_string();
         let finding = Finding::of(Condition::KeyMaterialExpires).with_subject(arn);
-        found.extend(key.next_expiry().map(|end| finding.with_deadline(end, facts.now)));
+        let finding = key.next_expiry().map(|end| finding.with_deadline(end, facts.now));
+        // Any account can choose such a date, so it never makes the cluster critical.
+        found.extend(finding.map(|one| one.with_severity(Severity::Warning)));
     }
+    // The certificates of other accounts admit no client.
+    let Some(account) = facts.readiness.health.notes().kmip_account else { return found };
     let (mut due, mut unknown) = (Vec::new(), Vec::new());
-    for client in facts.view.kmip_clients() {
+    for client in facts.view.kmip_clients_of(account) {
         match facts.served.kmip_expiries.of(client) {
             Some(end) if end <= horizon => due.push((end, client)),
             Some(_) => {}
