@@ -98,6 +98,20 @@ def test_the_vote_of_a_dead_machine_passes_to_one_with_a_new_name(healing):
     successor.client().disable_key(KeyId=key)
 
 
+@pytest.mark.slow
+def test_health_names_the_audit_gap_that_a_dead_voter_leaves(healing):
+    dead, second, third = healing.nodes
+    new_key(dead)
+    dead.kill()
+    await_voters([second, third, healing.add(4).configure().start()])
+    assert dead.name in health.see(third, "AuditGap")["Cause"]
+    assert third.run("audit", "verify").returncode == 1
+    for finding in health.findings(third, "AuditGap"):
+        third.done("audit", "acknowledge", finding["Subject"], "--reason", "The disk is lost")
+    health.see_end(third, "AuditGap")
+    third.done("audit", "verify")
+
+
 def test_a_member_with_a_zeroed_manifest_joins_under_a_new_id(healing):
     node, other = healing.followers
     key, old_id = new_key(node), node.node_id

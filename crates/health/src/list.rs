@@ -204,6 +204,10 @@ conditions! {
     AuditTreeRestarted: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditTreeRestarted"
         => "Run `keystead audit verify`. Unless the audit volume was replaced or restored, treat \
             it as tampering. The condition ends after a day.";
+    /// Audit records were lost with a member or a disk, and no operator has acknowledged the gap.
+    AuditGap: Warning, Cluster, "docs/audit/audit-gaps.md"
+        => "If you still have the old audit directory, bring its records back. Otherwise accept \
+            the loss with `keystead audit acknowledge`; `keystead audit gaps` lists the ids.";
     /// The node has dropped audit records before their time, to stay within audit.max_size.
     AuditRecordsDropped: Warning, Member, "docs/audit/audit-storage.md", "KeysteadAuditRecordsDropped"
         => "Raise audit.max_size. If you keep the records elsewhere, shorten audit.keep_for to \

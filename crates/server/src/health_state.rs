@@ -26,6 +26,7 @@ pub(crate) struct Notes {
     pub not_ready: Option<FailedCheck>,
     /// Since when each silent member has not answered this node.
     pub silent_since: BTreeMap<NodeId, Instant>,
+    pub audit_gaps: Vec<Finding>,
     pub trends: Trends,
     pub journal: Journal,
     /// The values of the gauge, by condition, severity and alert.

@@ -92,6 +92,8 @@ class Operator:
             return True
         if condition == "MemberUnreachable":
             return self.bring_back(finding["Member"])
+        if condition == "AuditGap":
+            return self.acknowledge(finding["Subject"])
         if condition in LACKS_ROOM:
             return self.make_room(finding["Member"])
         assert condition in PASSING, f"an unexpected finding: {json.dumps(finding, indent=2)}"
@@ -143,6 +145,14 @@ class Operator:
         else:
             return False
         self.site.await_ready(host)
+        return True
+
+    def acknowledge(self, gap: str) -> bool:
+        """The list fails while a member is down, and the finding ends some seconds late."""
+        listed = self.site.attempt(LAPTOP, "keystead audit gaps").stdout.splitlines()
+        if not any(line.startswith(gap) and "acknowledged by" not in line for line in listed):
+            return False
+        self.enter(f"keystead audit acknowledge {gap} --reason 'The disk is lost'")
         return True
 
     def make_room(self, host: str) -> bool:

@@ -1,5 +1,6 @@
 //! Finds the health conditions of this node and of its cluster.
 
+mod audit_gaps;
 mod facts;
 mod members;
 mod own;
@@ -27,6 +28,7 @@ pub fn watch_health(
     readiness.health.notes().name = Some(name.to_owned());
     readiness.health.notes().seeds = seeds.to_vec();
     Box::pin(async move {
+        tokio::spawn(audit_gaps::watch(readiness.clone()));
         loop {
             tokio::time::sleep(INTERVAL).await;
             members::note_silent_members(&readiness).await;

@@ -42,6 +42,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(renewal::in_memory(facts));
 
     // The audit trail.
+    found.extend_from_slice(&facts.readiness.health.notes().audit_gaps);
 
     found
 }
