@@ -84,12 +84,12 @@ def test_full(cluster, role, left):
             node.client().tag_resource(KeyId=key, Tags=tags)
         assert not node.leads
         health.see(node, "DiskFull", asked=cluster.others(node)[0])
-        if left == 0:
-            health.see(node, "DiskLow", asked=cluster.others(node)[0])
+        found = health.ask(node)["Findings"]
+        own = {one["Condition"] for one in found if one["Member"] == node.name}
+        assert not own & {"DiskLow", "DiskFillsUp"}
 
     eventually(lambda: not node.polled_status().disk_full, PATIENCE_SECONDS, node.output)
     health.see_end(node, "DiskFull")
-    health.see_end(node, "DiskLow")
     node.client().tag_resource(KeyId=key, Tags=[{"TagKey": "b", "TagValue": "again"}])
     [newest] = [
         tag["TagValue"]
@@ -155,6 +155,16 @@ def test_a_recovery_that_fails_after_the_swap_says_that_it_took_effect():
         assert f"Move {identity} into {aside}" in done.stderr
         identity.rename(aside / identity.name)
         assert node.start().client().describe_key(KeyId=key)
+
+
+@pytest.mark.slow
+def test_a_disk_is_low_before_it_is_full():
+    with running({"storage": {"min_free": "8MiB"}}, within=small_disk, size=1) as cluster:
+        [node] = cluster.nodes
+        with filled(node, SIZE // 8):
+            health.see(node, "DiskLow")
+            assert not health.findings(node, "DiskFull")
+        health.see_end(node, "DiskLow")
 
 
 @pytest.mark.slow

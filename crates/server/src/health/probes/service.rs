@@ -36,6 +36,9 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         found.extend(silent_members(facts));
     }
     found.extend(facts.readiness.health.notes().trends.findings());
+    if facts.status.disk_full {
+        found.retain(|one| !one.is(Condition::DiskLow));
+    }
     found
 }
 

@@ -29,6 +29,10 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
         };
         let path = path.unwrap_or(store.dir());
         let mut finding = describe(shortage, path, facts.now);
+        let is_reported_full = facts.status.disk_full && is_same_disk(path, &settings.data_dir);
+        if is_reported_full && finding.is(Condition::DiskFillsUp) {
+            continue;
+        }
         if shortage.kind != ShortageKind::SizeLimit {
             if is_same_disk(path, store.dir()) {
                 finding.cause += &format!(" The trail takes {}.", in_mib(store.bytes_on_disk()));
