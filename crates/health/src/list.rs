@@ -123,7 +123,7 @@ conditions! {
     ClockLeapt: Critical, Cluster, "docs/recover/clock-jumps.md", "KeysteadClockLeapt"
         => "If the cluster was really off for so long, run `keystead cluster confirm-time`. \
             Otherwise correct the clocks, and run `keystead cluster reset-time`.";
-    /// The clock of a member is off by more than two seconds.
+    /// For ten seconds, the clock of a member has been off by more than two seconds.
     ClockOffset: Warning, Cluster, "docs/recover/clock-jumps.md#one-clock-is-wrong", "KeysteadClockOffset"
         => "Repair the time synchronisation of the node that the leader's log names.";
 

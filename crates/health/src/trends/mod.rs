@@ -15,6 +15,8 @@ use crate::list::Condition;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const KEPT_MINUTES: usize = 15;
+/// A process that has stalled makes a clock look wrong for a shorter time than this.
+const LASTING_OFFSET: Duration = Duration::from_secs(10);
 /// A volume with so much room is not low, however large it is.
 const AMPLE_BYTES: f64 = 5e9;
 const INTERNAL_ERRORS: [&str; 3] = ["KMSInternalException", "InternalFailure", "ServiceFailure"];
@@ -32,6 +34,8 @@ pub struct Trends {
     /// One reading for each minute, the newest first.
     minutes: VecDeque<(Instant, Reading)>,
     incidents: BTreeMap<Condition, UnixMillis>,
+    /// The first and the last of the current readings in a row that show a wrong clock.
+    clock_offset: Option<(Instant, Instant)>,
 }
 
 impl Trends {
@@ -48,6 +52,9 @@ impl Trends {
             self.minutes.truncate(KEPT_MINUTES);
             self.minutes.push_front((at, reading.clone()));
         }
+        let first = self.clock_offset.map_or(at, |(first, _)| first);
+        let is_off = reading.total("raft_clock_offset_seconds") > 2.0;
+        self.clock_offset = is_off.then_some((first, at));
         self.latest = reading;
     }
 
@@ -61,12 +68,14 @@ impl Trends {
         let room = latest.value("disk_available_bytes", "data");
         let wanted_room = AMPLE_BYTES.min(0.15 * latest.value("disk_size_bytes", "data"));
         let elections = self.count(15, |old, new| new.total("raft_term") > old.total("raft_term"));
+        let is_clock_off =
+            self.clock_offset.is_some_and(|(first, last)| last >= first + LASTING_OFFSET);
         let all = [
             (Condition::FrequentElections, elections > 5),
             (Condition::InternalErrors, self.count(5, has_internal_errors) == 5),
             (Condition::SlowDisk, self.count(10, has_slow_syncs) == 10),
             (Condition::DiskLow, room < wanted_room),
-            (Condition::ClockOffset, latest.total("raft_clock_offset_seconds") > 2.0),
+            (Condition::ClockOffset, is_clock_off),
             (Condition::AuditDamaged, latest.total("audit_damaged") > 0.0),
             (Condition::AuditChangesWait, self.lasts(10, has_waiting_changes)),
             (Condition::BackupOld, self.lasts(15, lacks_recent_backup)),

@@ -88,3 +88,21 @@ fn an_incident_counts_at_once() {
     provoke(Condition::AuditDeliveryGap, "audit_delivery_gaps_total", 1, 0);
     provoke(Condition::AuditTreeRestarted, "audit_trees_restarted_total", 1, 0);
 }
+
+#[test]
+fn a_clock_offset_counts_when_later_readings_confirm_it() {
+    let (mut trends, start) = (Trends::default(), Instant::now());
+    for (second, offset, expected) in [
+        (0, 3, false),
+        (1, 3, false),
+        (15, 0, false),
+        (30, 3, false),
+        (45, 3, true),
+        (46, 0, false),
+    ] {
+        let metrics = format!("keystead_raft_clock_offset_seconds {offset}");
+        trends.add(&metrics, start + Duration::from_secs(second), UnixMillis(0));
+        let is_found = trends.findings().iter().any(|one| one.is(Condition::ClockOffset));
+        assert_eq!(is_found, expected, "second {second}");
+    }
+}
