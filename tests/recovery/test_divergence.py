@@ -101,7 +101,7 @@ def test_a_member_with_one_changed_policy_stops_and_clients_see_no_failure():
             eventually(lambda: load.calls.total() > calls + 200, WITHIN, lambda: load.failures)
             assert DIVERGED in bad.output()
             [command] = health.see(bad, "Diverged")["Commands"]
-            assert command == {"Run": "keystead cluster repair", "On": "Member"}
+            assert command == {"Run": "sudo keystead cluster repair", "On": "Member"}
 
             said = bad.done("cluster", "repair")
             await_all_agree(cluster)

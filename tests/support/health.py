@@ -160,8 +160,9 @@ def follow(node, finding, run=None, *, confirm=False):
         if run:
             run(command["On"], words)
         else:
-            assert words[0] == "keystead", command
-            done = node.run(*words[1:])
+            program = ["sudo", "keystead"] if command["On"] == "Member" else ["keystead"]
+            assert words[: len(program)] == program, command
+            done = node.run(*words[len(program) :])
             assert done.returncode == 0, done.stderr
 
 

@@ -29,3 +29,8 @@ impl Facts<'_> {
 pub(super) fn runs_in_chart() -> bool {
     std::env::var_os("KEYSTEAD_HELM_RELEASE").is_some()
 }
+
+/// Returns the line that runs `command` with access to the node's files and its socket.
+pub(super) fn privileged(command: &str) -> String {
+    if runs_in_chart() { command.to_owned() } else { format!("sudo {command}") }
+}

@@ -9,7 +9,7 @@ use keystead_raft::Node;
 use keystead_region::clock;
 use tokio::time::timeout;
 
-use super::facts::Facts;
+use super::facts::{Facts, privileged};
 use super::{probes, publication};
 use crate::health_state::ProbeGroup;
 use crate::readiness::Readiness;
@@ -120,7 +120,8 @@ fn not_started(readiness: &Readiness) -> Finding {
         return Finding::of(Condition::Starting);
     };
     let how = if has_manual_seal(&seals) { "" } else { " --automatic" };
-    Finding::of(Condition::Sealed).with_command(Place::Member, format!("keystead unseal{how}"))
+    Finding::of(Condition::Sealed)
+        .with_command(Place::Member, privileged(&format!("keystead unseal{how}")))
 }
 
 #[cfg(test)]

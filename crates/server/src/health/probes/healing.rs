@@ -7,7 +7,7 @@ use keystead_lifecycle::cluster::read_member_claim;
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_raft::HUNG_DISK_AFTER;
 
-use crate::health::facts::{Facts, runs_in_chart};
+use crate::health::facts::{Facts, privileged};
 use crate::readiness::Readiness;
 
 pub(super) fn waits(readiness: &Readiness) -> Option<Finding> {
@@ -75,8 +75,7 @@ fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
         )
         .with_detail("Nothing proves that the cluster has all keys of that database.");
     }
-    let sudo = if runs_in_chart() { "" } else { "sudo " };
-    let command = format!("{sudo}rm -r '{}'", folder.replace('\'', r"'\''"));
+    let command = format!("rm -r '{}'", folder.replace('\'', r"'\''"));
     finding("Check the disk for faults, and delete the folder.")
-        .with_command(Place::Member, command)
+        .with_command(Place::Member, privileged(&command))
 }

@@ -6,7 +6,7 @@ use keystead_health::{Condition, Finding, Place, ServiceState};
 use keystead_raft::{ForkCause, Verdict};
 use keystead_state::ClockLeap;
 
-use crate::health::facts::Facts;
+use crate::health::facts::{Facts, privileged};
 use crate::health_state::FailedCheck;
 
 /// A member has then missed two questions in a row.
@@ -79,11 +79,15 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
         Condition::NotReady | Condition::AuditFailing => found.with_reason(reason),
         Condition::SeparateClusters => found.with_reason(&faults.other_clusters.join("; ")),
         Condition::SharedAddress => found.with_reason(&faults.shared_addresses.join("; ")),
-        Condition::Diverged => found.with_command(Place::Member, "keystead cluster repair"),
+        Condition::Diverged => {
+            found.with_command(Place::Member, privileged("keystead cluster repair"))
+        }
         Condition::ClockLeapt => {
             found.with_command(Place::Operator, "keystead cluster confirm-time")
         }
-        Condition::ClockAhead => found.with_command(Place::Member, "keystead cluster reset-time"),
+        Condition::ClockAhead => {
+            found.with_command(Place::Member, privileged("keystead cluster reset-time"))
+        }
         _ => found,
     }
 }
