@@ -4,6 +4,7 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
+from support import health
 from support.node import ACCOUNT, eventually
 from support.releases import CLUSTER_VERSION, FIRST, LAST, RELEASES, WITH_STORED_KEYS
 from support.sealing import unformed
@@ -107,6 +108,17 @@ def newer_sessions(node, cluster):
         (sts.assume_role, role | {"Policy": newer_policy}),
         (sts.assume_role, role | {"MinimumSessionTokenSize": 4000}),
     ]
+
+
+@pytest.mark.slow
+def test_health_says_why_a_member_of_a_release_was_not_asked(mixed):
+    new, old, _ = mixed.nodes
+
+    def reasons():
+        return {one["Member"]: one["Reason"] for one in health.ask(new)["NotAsked"]}
+
+    expected = "it runs a release before 0.6.0, or is starting or stopping"
+    eventually(lambda: reasons().get(old.name) == expected, health.SECONDS, lambda: str(reasons()))
 
 
 def test_no_member_accepts_a_federated_user_while_one_is_of_the_first_release(mixed):

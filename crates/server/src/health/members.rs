@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, join_all};
 use keystead_health::Answer;
 use keystead_raft::traits::NoAnswer;
 use keystead_raft::{MemberStatus, Node};
+use tokio::time::timeout;
 
 use super::own;
 use crate::readiness::Readiness;
@@ -50,6 +51,7 @@ async fn ask_others(readiness: &Readiness) -> Vec<Answer> {
 }
 
 async fn ask(readiness: &Readiness, node: &Node, other: MemberStatus) -> Answer {
+    let began = Instant::now();
     let reason = match node.ask_for_health((other.id, &other.member), TIMEOUT).await {
         Ok(json) => {
             readiness.health.notes().silent_since.remove(&other.id);
@@ -59,7 +61,17 @@ async fn ask(readiness: &Readiness, node: &Node, other: MemberStatus) -> Answer 
             }
         }
         Err(_) if was_removed(readiness) => "this node was removed from its cluster".to_owned(),
-        Err(error) => format!("it is down, sealed, cut off or older than 0.6.0 ({error})"),
+        Err(error) => {
+            // Older releases refuse the question about health, but answer this one.
+            let time_left = TIMEOUT.saturating_sub(began.elapsed());
+            if !time_left.is_zero()
+                && timeout(time_left, node.is_reachable(other.id)).await.unwrap_or(false)
+            {
+                "it runs a release before 0.6.0, or is starting or stopping".to_owned()
+            } else {
+                format!("it is down, sealed or cut off ({error})")
+            }
+        }
     };
     Answer::missing(other.member.name, reason)
 }
