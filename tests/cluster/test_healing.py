@@ -160,7 +160,7 @@ def test_a_member_that_cannot_show_its_history_waits_for_an_operator(healing):
 def test_a_member_whose_seeds_are_gone_heals_through_the_members_that_it_knew(healing, by_hand):
     node = healing.followers[0]
     key, remembered = new_key(node), node.data / "remembered-seeds"
-    node.own = {"cluster": {"seeds": [node.peers]}}
+    node.own = {"cluster": {"seeds": [node.peers], "heal": not by_hand}}
     assert node.stop() == 0
     remembered.unlink(missing_ok=True)
     node.configure().start()

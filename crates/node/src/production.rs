@@ -55,8 +55,8 @@ pub async fn run(
             "the FIPS module passed its self-tests"
         );
     }
-    let gate =
-        Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));
+    let known_seeds = remembered_seeds::all_seeds(config);
+    let gate = Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &known_seeds));
     let closing = gate.subscribe_to_sealing();
     let audit = open_audit(config)?;
     tokio::spawn(reopen_on_sighup(hangups, audit.clone()));
@@ -177,7 +177,7 @@ async fn run_node(
     );
     tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), settings));
     if peers.is_some() {
-        if config.cluster.heals {
+        if config.cluster.heals || !config.cluster.seeds.is_empty() {
             remembered_seeds::keep_current(config, region.server.clone());
         }
         let seeds = with_all_seeds.cluster.seeds.clone();

@@ -1,7 +1,7 @@
-//! The addresses of the other members, in a file beside the database. Healing and `keystead recover`
-//! need them once all machines in `cluster.seeds` have been replaced.
+//! The addresses of the other members, in a file beside the database. Healing, `keystead recover`
+//! and unsealing with a token need them once all machines in `cluster.seeds` have been replaced.
 //!
-//! They are only hints: the node that answers must prove the join secret.
+//! They are only hints: the node that answers must prove the join secret or the token.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(crate) fn add_after_damage(config: &Config) -> Config {
     let dir = &config.data_dir;
     let has_healed = damaged_data(dir).is_ok_and(|all| !all.is_empty());
     let has_old_data = leftover_data(dir).is_ok_and(|all| !all.is_empty());
-    if config.cluster.heals && (has_healed || (has_old_data && matches!(inspect(dir), Ok(None)))) {
+    if has_healed || (has_old_data && matches!(inspect(dir), Ok(None))) {
         extended.cluster.seeds = all_seeds(config);
     }
     extended
