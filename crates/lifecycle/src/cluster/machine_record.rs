@@ -34,9 +34,9 @@ fn due_report(region: &RegionServer, settings: &BTreeMap<String, String>) -> Opt
     if view.cluster_version() < SETUP_VERSION || view.lineage().is_drill() {
         return None;
     }
-    let status = node.status();
-    let own = &status.members.iter().find(|one| one.id == node.id())?.member;
-    let members = Vec::from_iter(status.members.iter().map(|one| one.id.0));
+    let present = node.members();
+    let own = &present.iter().find(|one| one.id == node.id())?.member;
+    let members = Vec::from_iter(present.iter().map(|one| one.id.0));
     if let Some(record) = view.setup()
         && let Some(known) = record.machine(node.id())
         && (&known.name, &known.address, &known.settings) == (&own.name, &own.address, settings)

@@ -73,7 +73,7 @@ pub(super) fn has_left_healing_cluster(region: &RegionServer, view: &View, named
     let is_named = |id: NodeId, name: &str| name == named || id.to_string() == named;
     let trails = view.audit().trails().filter(|one| is_named(NodeId(one.node_id), &one.name));
     let ids = Vec::from_iter(trails.map(|one| NodeId(one.node_id)));
-    let members = region.node().status().members;
+    let members = region.node().members();
     !ids.is_empty()
         && !members.iter().any(|one| ids.contains(&one.id) || is_named(one.id, &one.member.name))
 }

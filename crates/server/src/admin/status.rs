@@ -20,7 +20,7 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
     let mut shared_addresses = Vec::new();
     let mut member_addresses = Vec::new();
     for region in regions {
-        let members = region.server.node().status().members;
+        let members = region.server.node().members();
         member_addresses.extend(members.into_iter().map(|known| known.member.address));
         expiring.extend(expiring_material(&region.server, MAX_EXPIRING_KEYS));
         let faults = region.enrolment.address_faults();
