@@ -18,10 +18,9 @@ pub fn ensure_nothing_is_dropped(
     is_copy: bool,
 ) -> Result<()> {
     let history = &survey.histories[position];
+    let matters = |other: usize| !(is_copy && survey.histories[other].is_copy_beside(history));
     let mut shortfalls = survey.shortfalls(position);
-    if is_copy {
-        shortfalls.retain(|one| !survey.histories[one.other].is_copy_beside(history));
-    }
+    shortfalls.retain(|one| matters(one.other));
     let mut cautions = survey.cautions(position);
     cautions.retain(|caution| match caution {
         Caution::Unread(unread) => !unread.is_named && unread.claim.is_some(),
@@ -38,7 +37,9 @@ pub fn ensure_nothing_is_dropped(
         true => report::shortfalls(survey, position, &shortfalls),
         false => report::mutual_shortfalls(survey, &contenders),
     });
-    ensure_one_is_named(survey, position, is_chosen, is_copy)?;
+    let mut alternatives = survey.named_alternatives(position, is_chosen);
+    alternatives.retain(|other| matters(*other));
+    ensure_one_is_named(survey, position, &alternatives)?;
     eprint_lines(&Vec::from_iter(cautions.iter().map(|caution| format!("Take care: {caution}."))));
     let name = survey.name_of(position);
     ensure!(
@@ -54,20 +55,11 @@ pub fn ensure_nothing_is_dropped(
 }
 
 /// Refuses to decide between timelines that ran at the same time, if the operator's source has several.
-fn ensure_one_is_named(
-    survey: &Survey,
-    position: usize,
-    is_chosen: bool,
-    is_copy: bool,
-) -> Result<()> {
-    let history = &survey.histories[position];
-    let mut positions = survey.named_alternatives(position, is_chosen);
-    if is_copy {
-        positions.retain(|other| !survey.histories[*other].is_copy_beside(history));
-    }
-    if positions.is_empty() {
+fn ensure_one_is_named(survey: &Survey, position: usize, alternatives: &[usize]) -> Result<()> {
+    if alternatives.is_empty() {
         return Ok(());
     }
+    let mut positions = alternatives.to_vec();
     positions.push(position);
     positions.sort_unstable();
     let sources = Vec::from_iter(positions.into_iter().map(|at| {
