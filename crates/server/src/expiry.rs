@@ -34,10 +34,18 @@ impl NodeCertificates {
         served.chain(self.trusted.iter().cloned()).collect()
     }
 
+    /// A listener knows only the installed file, even while it presents a renewal.
+    pub(crate) fn with_actual_file(&self, mut one: Validity) -> Validity {
+        if let Some(file) = self.renewal.as_ref().and_then(|it| it.renewed_file_of(&one)) {
+            one.file = file;
+        }
+        one
+    }
+
     pub(crate) fn expiring(&self) -> Vec<Expiry> {
         let now = clock::now();
         let due = self.all().into_iter().filter(|one| one.expires_soon(now));
-        due.map(describe_certificate).collect()
+        due.map(|one| describe_certificate(self.with_actual_file(one))).collect()
     }
 
     /// Returns when the first CA of each file expires, or `None` for a file without a CA.

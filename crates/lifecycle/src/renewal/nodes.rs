@@ -10,6 +10,7 @@ use std::{fs, io};
 use keystead_audit::{Event, Parameters};
 use keystead_net::certificate_facts::{CertificateFacts, KIT_NODE_CA, machine_time};
 use keystead_net::tls::ServedChain;
+use keystead_net::validity::Validity;
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
@@ -77,6 +78,15 @@ impl NodeRenewal {
     /// Returns the file of the installed certificate.
     pub fn file(&self) -> Option<&Path> {
         self.listeners.first().map(ServedChain::file)
+    }
+
+    /// Returns the file of the renewal, if `served` describes the renewed certificate.
+    pub fn renewed_file_of(&self, served: &Validity) -> Option<PathBuf> {
+        let period = self.renewed.load().first().map(|own| (own.begins, own.expires));
+        let is_renewal = !served.is_ca
+            && self.file() == Some(served.file.as_path())
+            && period == Some((served.begins, served.expires));
+        is_renewal.then(|| self.data_dir.join(RENEWED_FILE))
     }
 
     /// Returns the machine's name, if its certificate comes from a recovery kit.

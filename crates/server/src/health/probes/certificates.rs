@@ -28,7 +28,7 @@ pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding>
         let renewal = certificates.renewal.as_ref().filter(|it| it.file() == Some(&*one.file));
         let host = renewal.and_then(|renewal| renewal.prepared_host());
         if !one.is_ca {
-            found.push(certificate_expires(&one, host, now));
+            found.push(certificate_expires(&certificates.with_actual_file(one), host, now));
         } else if host.is_none() && !one.subject.contains(KIT_OPERATOR_CA) {
             let next = "Renew or replace the CA, and the certificates that it has signed.";
             found.push(expires(Condition::CaExpires, &one, next, now));
