@@ -1,6 +1,8 @@
 """Certificates renew themselves, and health says in time what renewal cannot do."""
 
+import re
 import shutil
+import subprocess
 
 import pytest
 from cluster.machine_clock import needs_libfaketime
@@ -16,6 +18,12 @@ pytestmark = needs_libfaketime
 ADMIN = "prod/admin"
 
 
+def operator_issuer(node):
+    """The names of the issuers in the file by which a sealed node knows operators."""
+    file = node.data / "renewed-operators"
+    return re.findall(rb"operator issuer \w{8}", file.read_bytes()) if file.exists() else []
+
+
 def test_members_renew_after_a_year_off_and_a_wrong_clock_but_not_after_their_removal():
     with prepared(size=3) as site:
         *kept, removed = site.nodes
@@ -29,7 +37,12 @@ def test_members_renew_after_a_year_off_and_a_wrong_clock_but_not_after_their_re
             site.await_renewal()
         site.settle()
         kept[0].lead()
-        kept[0].done("cluster", "remove", removed.name)
+        kept[0].done("operator", "renewal", "on")
+        site.wait(lambda: operator_issuer(kept[0]))
+        known = operator_issuer(kept[0])
+        done = kept[0].answer("cluster", "remove", removed.name)
+        assert done.returncode == 0 and "#if-somebody-else-may-get-a-disk" in done.stderr
+        site.wait(lambda: operator_issuer(kept[0]) not in ([], known))
         for _ in range(2):
             site.clock.advance(200 * DAY)
             site.await_renewal(*kept)
@@ -75,6 +88,69 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         health.follow(node, paused)
         health.see_end(node, "OperatorRenewalPaused")
         site.wait(lambda: site.renews(ADMIN))
+
+
+def test_a_renewal_by_a_clock_that_was_ahead_ends_a_year_after_the_correction():
+    with prepared() as site:
+        [node] = site.nodes
+        node.done("operator", "renewal", "on")
+        site.from_kit("carol", "--reader=carol")
+        site.clock.advance(300 * DAY)
+        for profile in (ADMIN, "carol"):
+            site.wait(lambda profile=profile: site.renews(profile))
+        site.clock.advance(-300 * DAY)
+        node.done("cluster", "reset-time", "--yes")
+        for _ in range(2):
+            site.await_renewal()
+            site.wait(lambda: site.renews(ADMIN))
+            site.clock.advance(200 * DAY)
+        site.await_renewal()
+        assert site.use(ADMIN).returncode == 0
+        site.wait(lambda: "does not accept your renewed certificate" in site.use("carol").stderr)
+        assert records(node, "ShortenOperatorRenewals")
+
+
+def test_the_steps_after_a_theft_end_the_trust_in_the_issuers_of_a_disk():
+    with prepared() as site:
+        [node] = site.nodes
+        node.done("operator", "renewal", "on")
+        site.clock.advance(40 * DAY)
+        renewed = node.data / "tls-renewed.crt"
+        site.wait(lambda: renewed.exists() and operator_issuer(node))
+        old, known = shutil.copy(renewed, site.folder / "old.crt"), operator_issuer(node)
+
+        def trusts_old_issuer():
+            time = str(int(site.clock.now().timestamp()))
+            options = "-attime", time, "-CAfile", site.bundle, "-untrusted", old
+            return subprocess.run(["openssl", "verify", *options, old]).returncode == 0
+
+        rotated = sealing.tell(node, PASSPHRASE, "root", "rotate", "--passphrase", "--yes")
+        assert rotated.returncode == 0, rotated.stderr
+        node.done("cluster", "rotate-authority")
+        site.wait(lambda: operator_issuer(node) not in ([], known))
+        for step in ("--successor=add", "--successor=use", "--remove=previous-cas"):
+            assert trusts_old_issuer()
+            site.from_kit(step.partition("=")[2], step)
+            site.stop()
+            site.install(node)
+            site.start().await_issuers()
+            assert site.is_trusted(node)
+            site.bundle.write_bytes((site.newest / "admin/ca.pem").read_bytes())
+        assert site.is_trusted(node) and not trusts_old_issuer()
+        assert site.use(site.newest / "admin").returncode == 0
+
+
+def test_the_warning_names_the_file_of_a_renewed_certificate():
+    with prepared() as site:
+        [node] = site.nodes
+        site.clock.advance(100 * DAY)
+        site.wait((node.data / "tls-renewed.crt").exists)
+        site.stop()
+        node.own["tls"]["renew"] = False
+        node.configure()
+        site.start()
+        site.clock.advance(340 * DAY)
+        assert health.see(node, "CertificateExpires")["Subject"].endswith("tls-renewed.crt")
 
 
 def test_a_profile_in_its_first_year_outlasts_the_loss_of_its_renewal():

@@ -85,8 +85,10 @@ async fn remove(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let answer = node.connect().await?.api().remove(request).await.into_message();
     answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
     eprint_line(
-        "The member's disk still has the cluster's keys and CAs. Erase it, or see \
-         docs/operate/members.md#if-somebody-else-may-get-a-disk.",
+        "The member's disk still has the cluster's keys and CAs. Erase it.\n\
+         If somebody else may get it, replace the secrets in its files, the root key, the members' \
+         authority and the kit's CAs, in this order.\n\
+         The commands are in docs/operate/members.md#if-somebody-else-may-get-a-disk.",
     );
     Ok(())
 }

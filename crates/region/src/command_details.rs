@@ -18,6 +18,7 @@ pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
             Change::AddNodeIssuer(_) => "AddNodeIssuer",
             Change::CreateOperatorIssuer(_) => "EnsureOperatorIssuer",
             Change::SetOperatorRenewal(true) => "EnableOperatorRenewal",
+            Change::ShortenRenewalsToMs(_) => "ShortenOperatorRenewals",
             _ => return None,
         },
         Operation::UseJoinToken(_) => "UseJoinToken",
@@ -64,6 +65,9 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
         Operation::ChangeRenewal(op) => match op.change.as_ref()? {
             Change::AddNodeIssuer(new) => {
                 details.text_if_any("ca", &new.root).text_list("names", &new.names)
+            }
+            Change::ShortenRenewalsToMs(end) => {
+                details.text_if_any("expires", &UnixMillis(*end).to_string())
             }
             Change::RenewOperator(new) => details
                 .text_if_any("fingerprint", &lower_hex(&sha256(&new.certificate)))

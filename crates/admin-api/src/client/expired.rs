@@ -32,9 +32,9 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
         && chain.first().is_some_and(|own| own.issuer.starts_with(OPERATOR_ISSUER))
     {
         causes.push(format!(
-            "{} does not accept your renewed certificate. A restore may have lost the renewal, or \
-             the CA for operators was replaced. Write a new profile from the recovery kit; see \
-             docs/operate/renewal.md#if-a-profile-has-expired",
+            "{} does not accept your renewed certificate. A restore may have lost the renewal, \
+             a wrong clock may have dated it, or the CA for operators was replaced. Write a new \
+             profile from the recovery kit; see docs/operate/renewal.md#if-a-profile-has-expired",
             node.address
         ));
     }

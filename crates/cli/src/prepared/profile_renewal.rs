@@ -11,8 +11,10 @@ use anyhow::{Context, Result, ensure};
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::RenewCertificateRequest;
 use keystead_health::NOTICE_MS;
-use keystead_lifecycle::renewal::{is_due, stems_from_kit, to_pem};
-use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA, machine_time};
+use keystead_lifecycle::renewal::{is_due, lasts_too_long, stems_from_kit, to_pem};
+use keystead_net::certificate_facts::{
+    CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER, machine_time,
+};
 use tempfile::NamedTempFile;
 
 use super::operator_profile::CERTIFICATE_FILE;
@@ -36,7 +38,8 @@ pub fn fallback_after(error: &anyhow::Error, folder: &Path) -> Option<PathBuf> {
 pub async fn renew_if_due(client: &mut AdminClient, folder: &Path) {
     let (file, now) = (folder.join(CERTIFICATE_FILE), machine_time());
     let Some(old) = CertificateFacts::from_file(&file).into_iter().next() else { return };
-    if !stems_from_kit(&old) || !is_due(&old, now) {
+    let is_needed = is_due(&old, now) || is_from_wrong_clock(&old);
+    if !stems_from_kit(&old) || !is_needed {
         return;
     }
     if let Err(error) = Box::pin(renew(client, &file, &old)).await
@@ -45,6 +48,12 @@ pub async fn renew_if_due(client: &mut AdminClient, folder: &Path) {
         let (file, end) = (file.display(), old.expires);
         warn([format!("{file} expires at {end}, and was not renewed: {error:#}")]);
     }
+}
+
+/// The cluster ends such a renewal before its date, so the profile needs another one.
+fn is_from_wrong_clock(certificate: &CertificateFacts) -> bool {
+    certificate.issuer.starts_with(OPERATOR_ISSUER)
+        && lasts_too_long(certificate.expires, machine_time())
 }
 
 async fn renew(client: &mut AdminClient, file: &Path, old: &CertificateFacts) -> Result<()> {
@@ -87,8 +96,8 @@ fn check_answer(text: &str, old: &CertificateFacts) -> Result<String> {
     let new = new.context("the node's answer has no certificate")?;
     ensure!(new.public_key == old.public_key, "the node's answer does not fit its key");
     ensure!(
-        new.begins <= old.begins && new.expires > old.expires,
-        "the node's answer does not extend it"
+        new.begins <= old.begins && (new.expires >= old.expires || is_from_wrong_clock(old)),
+        "the node's answer would shorten it"
     );
     Ok(to_pem(&[new]))
 }
@@ -106,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_longer_certificate_with_the_same_key_and_curve_is_taken() {
+    fn a_shorter_certificate_or_another_key_or_curve_is_refused() {
         const P384_OID: [u8; 7] = [6, 5, 0x2b, 0x81, 4, 0, 0x22];
         let generate = || KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
         let key = generate();
@@ -117,7 +126,7 @@ mod tests {
         let on_other_curve = CertificateFacts::parse(&der).unwrap();
 
         check_answer(&to_pem(&[new]), &old).unwrap();
-        for wrong in [on_other_curve, certificate(&generate(), 2031), certificate(&key, 2030)] {
+        for wrong in [on_other_curve, certificate(&generate(), 2031), certificate(&key, 2029)] {
             check_answer(&to_pem(&[wrong]), &old).unwrap_err();
         }
     }

@@ -19,5 +19,5 @@ mod tests;
 pub use error::RenewalError;
 pub use nodes::{NodeRenewal, hand_over, served_file};
 pub use operators::{OperatorTrust, expiry_of, stems_from_kit};
-pub use rules::{is_copy, is_due, operation};
+pub use rules::{is_copy, is_due, lasts_too_long, operation};
 pub use signing::{SigningCa, to_pem};

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use keystead_net::certificate_facts::{CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER};
+use keystead_net::certificate_facts::{
+    CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER, machine_time,
+};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::change_renewal::Change;
@@ -14,7 +16,9 @@ use keystead_types::UnixMillis;
 use prost::Message;
 
 use super::error::RenewalError;
-use super::rules::{LIFETIME_MS, Rounds, is_copy, is_due, may_propose, operation, save};
+use super::rules::{
+    LIFETIME_MS, Rounds, is_copy, is_due, lasts_too_long, may_propose, operation, save,
+};
 use super::signing::{SigningCa, key_id};
 
 /// A sealed node cannot read its state, so this file has the public part of the record.
@@ -81,7 +85,7 @@ impl OperatorTrust {
     pub fn admits(&self, certificate: &CertificateFacts, now: UnixMillis) -> bool {
         let view = self.region.get().and_then(Weak::upgrade).map(|region| region.view());
         self.accepts(certificate, now)
-            && view.is_none_or(|view| is_recorded(view.operators().renewal(), certificate))
+            && view.is_none_or(|view| is_recorded(view.operators().renewal(), certificate, now))
     }
 
     /// Whether a renewed certificate may connect. Its original CA must still be trusted.
@@ -95,7 +99,8 @@ impl OperatorTrust {
         let is_signed = |issuer: &WrappedCa| certificate.is_client_of(&issuer.certificate, now);
         certificate.is_valid_at(now)
             && self.kit_cas.iter().any(|ca| key_id(ca) == certificate.unit)
-            && (is_recorded(record, certificate) || record.operator_issuer.iter().any(is_signed))
+            && (is_recorded(record, certificate, now)
+                || record.operator_issuer.iter().any(is_signed))
     }
 
     /// Returns the kit's CA from which a certificate stems, if the certificate can be renewed now.
@@ -107,17 +112,19 @@ impl OperatorTrust {
     ) -> Result<&CertificateFacts, RenewalError> {
         let record = view.operators().renewal();
         // The issuer's signature is not enough, or a forgery could outlast the issuer.
-        let is_renewed = certificate.is_valid_at(now) && is_recorded(record, certificate);
+        let is_renewed = certificate.is_valid_at(now) && is_recorded(record, certificate, now);
         let origin = self.kit_cas.iter().find(|ca| {
             (is_renewed && key_id(ca) == certificate.unit) || certificate.is_client_of(&ca.der, now)
         });
         let origin = origin.ok_or(RenewalError::Foreign)?;
+        let end = end_of(record, certificate);
+        let is_shortened = end < certificate.expires;
         match record.operator_renewal() {
             _ if is_copy(view) => Err(RenewalError::Copy),
-            _ if certificate.expires >= origin.expires => Err(RenewalError::CaEnds),
+            _ if end >= origin.expires => Err(RenewalError::CaEnds),
             OperatorRenewal::Off => Err(RenewalError::Off),
             OperatorRenewal::Paused => Err(RenewalError::Paused),
-            OperatorRenewal::On if is_due(certificate, now) => Ok(origin),
+            OperatorRenewal::On if is_shortened || is_due(certificate, now) => Ok(origin),
             OperatorRenewal::On => Err(RenewalError::NotDue),
         }
     }
@@ -142,7 +149,7 @@ impl OperatorTrust {
             operator: Some(OperatorExpiry { expires_ms: new.expires.0, ..holder.clone() }),
             certificate: new.der.to_vec(),
             issuer_certificate: issuer.certificate.clone(),
-            previous_expires_ms: old.expires.0,
+            previous_expires_ms: end_of(view.operators().renewal(), old).0,
         };
         region.propose_system_checked(operation(Change::RenewOperator(renewal))).await?;
         Ok(new)
@@ -192,6 +199,7 @@ impl OperatorTrust {
         if !may_propose(&view) || region.node().leader().is_none() {
             return Ok(());
         }
+        self.shorten_renewals(region, machine_time()).await?;
         Self::ensure_issuer(region).await?;
         let waiting = self.waiting_notes().clone();
         for expiry in waiting {
@@ -201,6 +209,26 @@ impl OperatorTrust {
                 region.propose_system_checked(note).await?;
             }
             self.waiting_notes().retain(|other| *other != expiry);
+        }
+        Ok(())
+    }
+
+    /// Lets the renewals that were made while a clock was ahead end a year from now.
+    pub(super) async fn shorten_renewals(
+        &self,
+        region: &RegionServer,
+        now: UnixMillis,
+    ) -> Result<(), RenewalError> {
+        let view = region.view();
+        // A clock that is behind must shorten nothing. Only an operator sets the cluster's clock
+        // back, and a time before the creation of the kit is wrong even then.
+        let now = now.max(view.clock());
+        let is_plausible = self.kit_cas.iter().any(|ca| ca.begins <= now);
+        let renewed = &view.operators().renewal().renewed;
+        let is_needed = renewed.iter().any(|one| lasts_too_long(UnixMillis(one.expires_ms), now));
+        if is_plausible && is_needed {
+            let change = Change::ShortenRenewalsToMs(now.plus(LIFETIME_MS).0);
+            region.propose_system_checked(operation(change)).await?;
         }
         Ok(())
     }
@@ -221,8 +249,18 @@ impl OperatorTrust {
     }
 }
 
-fn is_recorded(record: &RenewalRecord, certificate: &CertificateFacts) -> bool {
-    record.renewed.iter().any(|one| one.certificate[..] == certificate.der[..])
+fn recorded_end(record: &RenewalRecord, certificate: &CertificateFacts) -> Option<UnixMillis> {
+    let found = record.renewed.iter().find(|one| one.certificate[..] == certificate.der[..]);
+    found.map(|one| UnixMillis(one.expires_ms))
+}
+
+fn is_recorded(record: &RenewalRecord, certificate: &CertificateFacts, now: UnixMillis) -> bool {
+    recorded_end(record, certificate).is_some_and(|end| now <= end)
+}
+
+/// A renewal that was shortened ends before the date in its certificate.
+fn end_of(record: &RenewalRecord, certificate: &CertificateFacts) -> UnixMillis {
+    recorded_end(record, certificate).unwrap_or(certificate.expires)
 }
 
 /// Copies of a profile share one renewal. Otherwise a job that always starts from the same copy
@@ -233,12 +271,12 @@ fn recent_renewal(
     origin: &CertificateFacts,
     now: UnixMillis,
 ) -> Option<CertificateFacts> {
-    let later = record.renewed.iter().filter(|one| one.expires_ms > old.expires.0);
-    later.filter_map(|one| CertificateFacts::parse(&one.certificate)).find(|new| {
+    record.renewed.iter().filter_map(|one| CertificateFacts::parse(&one.certificate)).find(|new| {
         (&new.public_key, &new.names, &new.uris) == (&old.public_key, &old.names, &old.uris)
             && new.unit == key_id(origin)
             && (!is_due(new, now) || new.expires == origin.expires)
             // A longer one was made while the clock was ahead.
             && new.expires <= now.plus(LIFETIME_MS)
+            && end_of(record, new) == new.expires
     })
 }

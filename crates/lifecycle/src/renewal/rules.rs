@@ -16,11 +16,18 @@ use crate::cluster::write_atomically;
 pub(super) const LIFETIME_MS: u64 = 365 * UnixMillis::DAY_MS;
 /// Renewal comes early, so that a cluster can be off, or an operator away, for most of a year.
 const RENEW_AFTER_MS: u64 = 30 * UnixMillis::DAY_MS;
+/// Members tolerate this difference between their clocks, so their certificates must too.
+pub(super) const CLOCK_SKEW_MS: u64 = UnixMillis::DAY_MS;
 /// Timers do not follow a jump of the clock, so the loops read the clock this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub fn is_due(certificate: &CertificateFacts, now: UnixMillis) -> bool {
     certificate.expires <= now.plus(LIFETIME_MS - RENEW_AFTER_MS)
+}
+
+/// Whether a renewal with this end was made by a clock that was ahead of `now`.
+pub fn lasts_too_long(end: UnixMillis, now: UnixMillis) -> bool {
+    end > now.plus(LIFETIME_MS + CLOCK_SKEW_MS)
 }
 
 /// Whether this is a drill, or comes from a restore that has left its original in service.

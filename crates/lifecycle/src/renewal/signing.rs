@@ -16,13 +16,11 @@ use rustls_pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
 use super::error::RenewalError;
-use super::rules::LIFETIME_MS;
+use super::rules::{CLOCK_SKEW_MS, LIFETIME_MS};
 use crate::cluster::certificate_to_pem;
 
 /// The associated data of an encrypted key. It must not be a valid access key id.
 const KEY_AAD: &[u8] = b"renewal issuer";
-/// Members tolerate this difference between their clocks, so their certificates must too.
-const CLOCK_SKEW_MS: u64 = UnixMillis::DAY_MS;
 
 pub struct SigningCa {
     pub certificate: CertificateFacts,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
 use keystead_crypto::seal::Seal;
@@ -10,7 +11,7 @@ use keystead_net::tls::TlsIdentity;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::command::Operation;
-use keystead_state::proto::{RenewalRecord, SetOperatorExcluded};
+use keystead_state::proto::{MachineRecord, RecordMachine, RenewalRecord, SetOperatorExcluded};
 use keystead_types::UnixMillis;
 use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 
@@ -246,6 +247,87 @@ async fn run_history(seed: u64) -> usize {
     all.iter().filter(|held| held.source == Source::Renewal).count()
 }
 
+/// Turns renewal on. Returns the trust of an unsealed node, and Alice's certificate from the kit.
+async fn start_renewing(
+    region: &Arc<RegionServer>,
+    kit: &TestCa,
+    folder: &Path,
+) -> (OperatorTrust, CertificateFacts) {
+    fs::write(folder.join("operators.pem"), &kit.pem).unwrap();
+    let trust = OperatorTrust::load(&folder.join("operators.pem"), folder);
+    trust.follow(region);
+    region.propose_system_checked(operation(Change::SetOperatorRenewal(true))).await.unwrap();
+    OperatorTrust::ensure_issuer(region).await.unwrap();
+    (trust, kit.issue("alice", &KeyPair::generate().unwrap(), 365))
+}
+
+/// Returns the trust of the same node after it was sealed.
+async fn after_sealing(
+    trust: &OperatorTrust,
+    region: &RegionServer,
+    folder: &Path,
+) -> OperatorTrust {
+    OperatorTrust::ensure_issuer(region).await.unwrap();
+    trust.update_copy(region, &mut RenewalRecord::default()).await.unwrap();
+    OperatorTrust::load(&folder.join("operators.pem"), folder)
+}
+
+#[tokio::test]
+async fn a_wrong_clock_neither_gives_an_operator_time_nor_takes_it() {
+    let (region, folder) = (region().await, tempfile::tempdir().unwrap());
+    let calendar = Calendar(machine_time());
+    let kit = TestCa::new("Keystead operator CA 1", calendar, 3650);
+    let (trust, first) = start_renewing(&region, &kit, folder.path()).await;
+    let holder = expiry_of("alice", false, &first);
+    let long = trust.renew(&region, &holder, &first, calendar.day(300)).await.unwrap();
+    trust.shorten_renewals(&region, calendar.day(300)).await.unwrap();
+    assert!(trust.admits(&long, calendar.day(665)));
+
+    // The clock is corrected.
+    trust.shorten_renewals(&region, calendar.day(10)).await.unwrap();
+    let sealed = after_sealing(&trust, &region, folder.path()).await;
+    for node in [&trust, &sealed] {
+        let admitted = [10, 375, 376].map(|day| node.admits(&long, calendar.day(day)));
+        assert_eq!(admitted, [true, true, false]);
+    }
+    assert_eq!(region.view().operators().renewal().expiries[0].expires_ms, calendar.day(375).0);
+    trust.renew(&region, &holder, &long, calendar.day(376)).await.unwrap_err();
+    for day in [10, 310] {
+        let new = trust.renew(&region, &holder, &long, calendar.day(day)).await.unwrap();
+        assert_eq!(new.expires, calendar.day(day + 365));
+        assert!(trust.admits(&new, new.expires));
+    }
+
+    // This member's clock is years behind that of the cluster, which is at day 0.
+    let behind = UnixMillis(calendar.day(0).0 - 1000 * UnixMillis::DAY_MS);
+    trust.shorten_renewals(&region, behind).await.unwrap();
+    assert!(trust.admits(&long, calendar.day(364)));
+}
+
+#[tokio::test]
+async fn a_sealed_node_refuses_the_issuer_that_a_removed_member_knows() {
+    let (region, folder) = (region().await, tempfile::tempdir().unwrap());
+    let calendar = Calendar(machine_time());
+    let kit = TestCa::new("Keystead operator CA 1", calendar, 3650);
+    let (trust, first) = start_renewing(&region, &kit, folder.path()).await;
+    let (holder, now) = (expiry_of("alice", false, &first), calendar.day(40));
+    let genuine = trust.renew(&region, &holder, &first, now).await.unwrap();
+    let stored = region.view().operators().renewal().operator_issuer.clone().unwrap();
+    let issuer = SigningCa::decrypt(&region, &stored).unwrap();
+    let unrecorded = issuer.renew_for_operator(&first, &kit.facts, now).unwrap();
+
+    for (node_id, members) in [(1, vec![1, 2]), (2, vec![1, 2]), (1, vec![1])] {
+        let is_member = members.contains(&2);
+        let name = format!("kms-{node_id}");
+        let machine = Some(MachineRecord { node_id, name, ..MachineRecord::default() });
+        let report = Operation::RecordMachine(RecordMachine { machine, members });
+        region.propose_system_checked(report).await.unwrap();
+        let sealed = after_sealing(&trust, &region, folder.path()).await;
+        assert_eq!(sealed.admits(&unrecorded, now), is_member);
+        assert!(sealed.admits(&genuine, now));
+    }
+}
+
 #[tokio::test]
 async fn a_node_serves_a_valid_certificate_after_any_jump_of_its_clock() {
     let (mut rng, calendar) = (fastrand::Rng::with_seed(1), Calendar(machine_time()));
@@ -284,6 +366,8 @@ async fn a_node_serves_a_valid_certificate_after_any_jump_of_its_clock() {
                 served.begins <= now && (least..=most).contains(&served.expires),
                 "day {today}"
             );
+            let file = node.renewed_file_of(&served).unwrap_or_else(|| served.file.clone());
+            assert_eq!(CertificateFacts::from_file(&file)[0].expires, served.expires);
             let (sealed, _) = start(&installed, true);
             assert_eq!(sealed.present(now)[0].expires, served.expires);
         }

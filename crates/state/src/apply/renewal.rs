@@ -35,6 +35,7 @@ pub(super) fn change(next: &mut Transition<'_>, op: &ChangeRenewal) -> OpResult 
         }
         Change::RenewOperator(renewal) => renew_operator(next.view, &mut record, renewal)?,
         Change::NoteExpiry(expiry) => note_expiry(&mut record, expiry),
+        Change::ShortenRenewalsToMs(end_ms) => shorten_renewals(&mut record, *end_ms),
     }
     put(next, record);
     Ok(done())
@@ -87,6 +88,20 @@ fn renew_operator(
     push_within(&mut record.renewed, renewed, MAX_RENEWED);
     note_expiry(record, operator);
     Ok(())
+}
+
+/// Takes back the time that certificates have gained from a clock that was ahead.
+fn shorten_renewals(record: &mut RenewalRecord, end_ms: u64) {
+    for renewed in record.renewed.iter_mut().filter(|one| one.expires_ms > end_ms) {
+        for known in &mut record.expiries {
+            if known.name == renewed.name && known.expires_ms == renewed.expires_ms {
+                known.expires_ms = end_ms;
+            }
+        }
+        renewed.expires_ms = end_ms;
+        // A sealed node would accept this issuer's signature until the date in the certificate.
+        record.operator_issuer = None;
+    }
 }
 
 fn note_expiry(record: &mut RenewalRecord, new: &OperatorExpiry) {

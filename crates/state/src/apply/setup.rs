@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use keystead_types::NodeId;
 
-use super::{OpResult, done};
+use super::{OpResult, done, renewal};
 use crate::cluster_versions::SETUP_VERSION;
 use crate::proto::{Reason, RecordMachine, SetupRecord};
 use crate::transition::Transition;
@@ -22,6 +22,9 @@ pub(super) fn record_machine(next: &mut Transition<'_>, op: &RecordMachine) -> O
         edited.retain(|name: &String| earlier.settings.get(name) != machine.settings.get(name));
         machine.accepted.clone_from(&earlier.accepted);
         machine.accepted.retain(|name| !edited.contains(name));
+    }
+    if record.machines.iter().any(|other| !op.members.contains(&other.node_id)) {
+        renewal::retire_operator_issuer(next);
     }
     record
         .machines
