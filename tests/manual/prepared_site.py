@@ -13,6 +13,8 @@ from support.pages import blocks
 
 PRODUCTION = "docs/start/production.md"
 KIT = "docs/start/recovery-kit.md"
+DRILL = "docs/operate/drills.md"
+LOST_SITE = "docs/recover/lost-site.md"
 NODES = ("kms-0", "kms-1", "kms-2")
 PASSPHRASE = "open sesame, please"
 # The passphrase, and the access key for the buckets.
@@ -23,6 +25,10 @@ SCRAPE = r"exec 3<>/dev/tcp/127.0.0.1/9472 && printf 'GET /metrics HTTP/1.0\r\n\
 def commands(page: str, heading: str) -> list[str]:
     [block] = blocks(page)[heading]
     return [str(line) for line in block.replace("\\\n", "").splitlines()]
+
+
+def all_commands(page: str) -> list[str]:
+    return [line for heading in blocks(page) for line in commands(page, heading)]
 
 
 class Site(abc.ABC):
@@ -85,9 +91,9 @@ class Site(abc.ABC):
         eventually(lambda: self.missing() == ["a drill"], within=180)
         self.await_archive()
         assert "KeysDigest" in self.follow(PRODUCTION, "The archive")
-        restore, record = blocks(PRODUCTION)["A drill"]
-        assert [self.enter(line) for line in restore.splitlines()][-1] == "still here\n"
-        from_laptop = [self.enter(line) for line in record.splitlines()][-1]
+        self.on_laptop("cp prod/recovery-kit.txt .")
+        assert "still here\n" in [self.enter(line) for line in all_commands(DRILL)]
+        from_laptop = self.on_laptop("keystead report")
         for report in (from_laptop, self.run("kms-1", "sudo keystead report")):
             sections = [line for line in report.splitlines() if line]
             assert len(sections) >= 5 and all(line.endswith("none.") for line in sections), report
@@ -103,7 +109,7 @@ class Site(abc.ABC):
         """All machines are new, and so is the laptop."""
         self.exports = ""
         self.on_laptop(f"cat >recovery-kit.txt <<'END'\n{kit}END")
-        assert "alias/first" in self.follow(KIT, "Bring a lost site back")
+        assert "alias/first" in [self.enter(line) for line in all_commands(LOST_SITE)][-1]
         self.exports = "export KEYSTEAD_PROFILE=new-site/admin"
         assert self.on_laptop(f"keystead key decrypt <<<'{ciphertext}'") == "still here\n"
         self.on_laptop("keystead key create")

@@ -96,8 +96,7 @@ def test_five_different_commands_lead_to_the_first_encryption():
 
 
 @pytest.mark.runs(PRODUCTION, "Prepare", "Install", "Encrypt", "Operate the cluster")
-@pytest.mark.runs(PRODUCTION, "The archive", "A drill")
-@pytest.mark.runs(KIT, "Bring a lost site back")
+@pytest.mark.runs(PRODUCTION, "The archive")
 def test_the_report_is_clean_and_the_kit_brings_the_site_back(site):
     site.replace("drill")
     site.complete_the_report()

@@ -5,7 +5,7 @@ import re
 
 import pytest
 from manual.conftest import PROGRAM
-from manual.prepared_site import NODES
+from manual.prepared_site import DRILL, LOST_SITE, NODES
 from manual.recovery_site import DATA, RecoverySite, assert_shown, follows
 from manual.test_production import S3
 
@@ -14,14 +14,12 @@ pytestmark = pytest.mark.slow
 BACKUPS = "docs/operate/backup-and-recovery.md"
 DAMAGED = "docs/recover/damaged-archive.md"
 DIVERGED = "docs/recover/diverged-members.md"
-DRILL = "docs/operate/drills.md"
 EARLIER = "docs/recover/point-in-time.md"
 FAILING = "docs/recover/archive-failing.md"
 FORK = "docs/recover/forks.md"
 FULL_DISK = "docs/recover/full-disk.md"
 LOST_DISK = "docs/recover/lost-disk.md"
 LOST_MAJORITY = "docs/recover/lost-majority.md"
-LOST_SITE = "docs/recover/lost-site.md"
 ROLLED_BACK = "docs/recover/rolled-back-cluster.md"
 SALVAGE = "docs/recover/salvage.md"
 SIGNS = "How you recognise it"

@@ -1,4 +1,4 @@
-"""The page of symptoms has every alert, and every situation that `keystead diagnose` names."""
+"""The page of symptoms leads to every alert, and has every situation of `keystead diagnose`."""
 
 import pathlib
 import re
@@ -14,9 +14,11 @@ def names_under(heading):
     return set(re.findall(r"`(\w+)`", " ".join(first_column)))
 
 
-def test_every_alert_has_a_row():
+def test_every_alert_has_a_row_here_or_among_the_conditions():
     rules = (ROOT / "deploy/monitoring/alerts.yaml").read_text()
-    assert names_under("Alerts") == set(re.findall(r"- alert: (\w+)", rules))
+    conditions = (ROOT / "docs/reference/conditions.md").read_text()
+    of_conditions = set(re.findall(r"\| `(\w+)` \|$", conditions, re.MULTILINE))
+    assert names_under("Alerts") | of_conditions == set(re.findall(r"- alert: (\w+)", rules))
 
 
 def test_every_situation_has_a_row():

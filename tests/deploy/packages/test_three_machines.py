@@ -10,7 +10,16 @@ import urllib.request
 
 import pytest
 from manual.machine import eventually, typed
-from manual.prepared_site import KIT, NODES, PASSPHRASE, PRODUCTION, Site, commands
+from manual.prepared_site import (
+    KIT,
+    LOST_SITE,
+    NODES,
+    PASSPHRASE,
+    PRODUCTION,
+    Site,
+    all_commands,
+    commands,
+)
 from support.containers import Machine, bash, run
 from support.pages import blocks
 from support.tools import tool
@@ -121,9 +130,11 @@ def test_from_packages_to_production_and_back_from_a_lost_site(site):
     # The site is lost again, and this time its disks may be stolen.
     site.replace(*NODES)
     site.on_laptop("rm -r new-site")
-    prepare, *installation, restore, check = commands(KIT, "Bring a lost site back")
-    for line in (f"{prepare} --replace seal-file", *installation):
+    prepare, copy, restore, *other_machines, check = all_commands(LOST_SITE)
+    site.enter(f"{prepare} --replace seal-file")
+    site.enter(copy)
+    site.install("kms-0", restore.split(maxsplit=3)[3], [PASSPHRASE, PASSPHRASE, "yes"])
+    for line in other_machines:
         site.enter(line)
-    site.install("kms-2", restore.split(maxsplit=3)[3], [PASSPHRASE, PASSPHRASE, "yes"])
     assert "alias/first" in site.enter(check)
     assert "keystead seal remove" in site.on_laptop("keystead report")
