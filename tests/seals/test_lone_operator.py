@@ -22,7 +22,8 @@ from support.protos import generated  # noqa: F401
 from support.releases import FOURTH
 from support.remote_operators import REQUEST_ID, Operator, admin_methods, new_request
 
-SEQUENCES = int(os.environ.get("KEYSTEAD_SEQUENCES", "60"))
+# Each method begins a sequence. This variable can ask for more sequences than that.
+MIN_SEQUENCES = int(os.environ.get("KEYSTEAD_SEQUENCES", "0"))
 SERVICE, NEW_ACCOUNT = "s3.amazonaws.com", "999988887777"
 # These stop the node or the judge's account, which one operator may do.
 LEFT_OUT = {"SealNode", "SetAccountSuspended"}
@@ -206,7 +207,7 @@ def gains_of_one_operator(program, seed):
                 intruder.attempt(name, new_request(intruder.methods[name], **fields))
             names = sorted(set(intruder.methods) - LEFT_OUT)
             intruder.random.shuffle(names)
-            for number in range(SEQUENCES):
+            for number in range(max(len(names), MIN_SEQUENCES)):
                 intruder.sequence(names[number % len(names)])
         return judge.gains(intruder.responses), intruder.history
 
