@@ -89,11 +89,19 @@ impl Plan {
     }
 
     /// Keeps every key that has at least `min_vectors` vectors, and up to `keys` random other keys.
+    /// One more HMAC key is always kept, because those with many vectors have no valid one.
     pub(super) fn sample_keys(&mut self, keys: usize, min_vectors: usize, rng: &mut Rng) {
         let all = std::mem::take(&mut self.keys);
-        let (mut with_few, kept): (Vec<_>, Vec<_>) =
+        let (mut with_few, mut kept): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|job| job.vectors.len() < min_vectors);
         rng.shuffle(&mut with_few);
+        let is_valid = |vector: &Vector| vector.expected == Expected::Result(TestResult::Valid);
+        let has_valid_mac = |job: &KeyVectors| {
+            job.suite == HMAC && job.importable && job.vectors.iter().any(is_valid)
+        };
+        if let Some(at) = with_few.iter().position(has_valid_mac) {
+            kept.push(with_few.remove(at));
+        }
         for job in with_few.drain(keys.min(with_few.len())..) {
             self.count_skipped(job.suite, "not chosen this time", job.vectors.len());
         }
