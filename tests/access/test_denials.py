@@ -16,6 +16,7 @@ from statistics import fmean, variance
 import pytest
 from conftest import ACCOUNTS, REGIONS
 from access.denials import Asked, Subject
+from support.draws import draws
 from support.expect import refused, unique_alias
 from support.keep_alive import Connection
 from support.node import Node
@@ -63,7 +64,10 @@ def test_existing_and_absent(own, operation, touch):
     for what, caller, by_arn in callers:
         with Connection(own.node, *caller.credentials) as connection:
             count = math.ceil(PAIRS / len(callers))
-            for asked, absent in itertools.islice(subject.pairs(by_arn), count):
+            # Some ways to ask are invalid, so each caller goes on until it has its share of denials.
+            pairs, goal = subject.pairs(by_arn), codes["AccessDeniedException"] + count // 5
+            for _ in draws(count, until=lambda goal=goal: codes["AccessDeniedException"] > goal):
+                asked, absent = next(pairs)
                 replies = [connection.call(operation, each.body) for each in (asked, absent)]
                 one, other = map(shown, replies, (asked, absent))
                 assert one == other, f"{what}: {asked.body}"
@@ -212,12 +216,21 @@ class TestTime:
 
 
 def compare(own, operation, pairs):
+    """Measures, and checks a difference with four times the samples.
+
+    That doubles the t of a real difference, while one that came by chance does not return.
+    """
+    t, figures = measure(own, operation, pairs, SAMPLES)
+    return (t, figures) if abs(t) < MOST else measure(own, operation, pairs, 4 * SAMPLES)
+
+
+def measure(own, operation, pairs, count):
     """Welch's t of the times that the first and the second of pairs take, and it in words."""
     times = ([], [])
     with Connection(own.node, *new_user(own.node).credentials) as connection:
         for asked in itertools.chain(*pairs * 20):
             connection.call(operation, asked.body)
-        while len(times[0]) < SAMPLES:
+        while len(times[0]) < count:
             # Signed before, and soon enough to be sent in time.
             for which, request in presigned(connection, operation, itertools.cycle(pairs)):
                 times[which].append(timed(connection, request))

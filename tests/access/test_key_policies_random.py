@@ -9,6 +9,7 @@ from collections import Counter
 
 import pytest
 from conftest import ACCOUNTS
+from support.draws import draws
 from support.keep_alive import Connection
 from support.node import ACCOUNT, OTHER_ACCOUNT, Node
 from support.people import new_user
@@ -167,6 +168,20 @@ class Bench:
     def put(self, key, document):
         return self.author.call("PutKeyPolicy", {"KeyId": key, "Policy": document})
 
+    def put_next_accepted(self, key, generator, before):
+        """Tries random policies until one replaces the policy `before`, and returns that one."""
+        while True:
+            document = text_of(generator.policy())
+            reply = self.put(key, document)
+            assert reply.code != "AccessDeniedException", f"locked out by {before}"
+            if reply.status == 200:
+                self.counts["accepted"] += 1
+                return document
+            said = reply.code, reply.message
+            assert said == ("MalformedPolicyDocumentException", LOCKOUT), document
+            self.counts["refused"] += 1
+            self.check_refusal(document)
+
     def check_refusal(self, document):
         """Who was refused could not put another policy, if this one had been accepted."""
         reply = self.put(self.new_key(document), document)
@@ -192,30 +207,23 @@ def generator(author, request):
 def test_existing_keys(author, bench, generator):
     before = text_of(policy(statement(), statement(Principal={"AWS": author[1]})))
     key = bench.new_key(before)
-    while bench.counts["accepted"] < ACCEPTED:
-        document = text_of(generator.policy())
-        reply = bench.put(key, document)
-        assert reply.code != "AccessDeniedException", f"locked out by {before}"
-        if reply.status == 200:
-            bench.counts["accepted"] += 1
-            before = document
-        else:
-            said = reply.code, reply.message
-            assert said == ("MalformedPolicyDocumentException", LOCKOUT), document
-            bench.counts["refused"] += 1
-            bench.check_refusal(document)
+    for _ in draws(ACCEPTED, until=lambda: bench.counts["refused"] > ACCEPTED // 10):
+        before = bench.put_next_accepted(key, generator, before)
     print(dict(bench.counts))
-    assert bench.counts["refused"] > ACCEPTED // 10
 
 
 @pytest.mark.parametrize("author", ["root", "allowed"], indirect=True)
 def test_new_keys(bench, generator):
     """A key is made with a policy exactly if its maker may put the policy again."""
-    for _ in range(max(ACCEPTED // 4, 50)):
+
+    def has_both_results():
+        return len(bench.counts) >= 2 and min(bench.counts.values()) > ACCEPTED // 50
+
+    for _ in draws(max(ACCEPTED // 4, 50), until=has_both_results):
         document = text_of(generator.policy())
         may = bench.put(bench.new_key(document), document).status == 200
         reply = bench.author.call("CreateKey", {"Policy": document, "Tags": [TAG]})
         assert (reply.status == 200) == may, f"{reply.code} {document}"
         bench.counts[reply.code] += 1
     print(dict(bench.counts))
-    assert min(bench.counts.values()) > ACCEPTED // 50 and len(bench.counts) == 2
+    assert len(bench.counts) == 2

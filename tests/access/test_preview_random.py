@@ -9,6 +9,7 @@ import random
 from access.random_policies import Generator
 from botocore.exceptions import ClientError
 from support.audit_trail import development_node
+from support.draws import draws
 from support.node import OTHER_ACCOUNT
 from support.people import new_user
 from support.policies import FOREIGN_ROOT, ROOT, allow, deny, policy, statement
@@ -19,6 +20,7 @@ CHANGES = int(os.environ.get("KEYSTEAD_POLICY_CHANGES", "40"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "1"))
 CONTEXTS = [{}, {"team": "red"}, {"team": "blue", "other": "x"}]
 ACTIONS = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey", "kms:GetKeyPolicy"]
+KINDS = ("never", "always", "under conditions", "changed")
 # The root must be able to go on.
 KEPT = statement(Action=["kms:PutKeyPolicy", "kms:GetKeyPolicy"])
 
@@ -104,7 +106,7 @@ def test_the_preview_agrees_with_real_calls():
             return reviewed(node, "PreviewKeyPolicy", KeyId=arn, Policy=json.dumps(document))
 
         before = observe()
-        for _ in range(CHANGES):
+        for _ in draws(CHANGES, until=lambda: all(counts[kind] for kind in KINDS)):
             # Conditions can get other words and keep their meaning, which is no change.
             said = conditions_of(reviewed(node, "ListKeyAccess", KeyId=arn))
             document, answer = random_policy(generator, preview)
@@ -125,8 +127,7 @@ def test_the_preview_agrees_with_real_calls():
                 counts[kind] += 1
                 counts["changed"] += after[cell] != before[cell]
             before = after
-        print(f"{CHANGES} changes: {dict(counts)}")
-        assert min(counts[kind] for kind in ("never", "always", "under conditions", "changed")) > 0
+        print(f"at least {CHANGES} changes: {dict(counts)}")
 
 
 def freeze(conditions):

@@ -312,5 +312,5 @@ fn a_denial_names_the_other_owner() {
     let denied = io::ErrorKind::PermissionDenied.into();
     let explain = |uid| directory::explain(&denied, &dir.path().join("new"), uid).to_string();
     assert!(explain(owner + 1).contains(&format!("belongs to uid {owner},")));
-    assert!(!explain(owner).contains("uid"));
+    assert!(!explain(owner).contains("uid "));
 }

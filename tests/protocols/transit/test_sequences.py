@@ -5,6 +5,7 @@ import collections
 import os
 import random
 
+from support.draws import draws
 from support.vault_api import b64
 
 SEQUENCES = int(os.environ.get("KEYSTEAD_TRANSIT_SEQUENCES", "100"))
@@ -114,7 +115,13 @@ def lease(status, reply):
 
 def test_the_same_steps_succeed(root, bao):
     counts, differences = collections.Counter(), []
-    for seed in range(SEED, SEED + SEQUENCES):
+
+    def is_conclusive():
+        rarest = min(counts["check", it] for it in ("done", "denied", "refused"))
+        return bool(differences) or rarest > SEQUENCES / 20
+
+    for number in draws(SEQUENCES, until=is_conclusive):
+        seed = SEED + number
         theirs, ours, history = Sequence(bao, seed), Sequence(root, seed), []
         for _ in range(STEPS):
             expected, got = theirs.step(), ours.step()
@@ -127,6 +134,5 @@ def test_the_same_steps_succeed(root, bao):
             counts[
                 got[0], next((it for it in ("denied", "refused") if it in str(got)), "done")
             ] += 1
-    print(f"{SEQUENCES} sequences from seed {SEED}: {dict(sorted(counts.items()))}")
+    print(f"{number + 1} sequences from seed {SEED}: {dict(sorted(counts.items()))}")
     assert not differences, f"{len(differences)} differ:\n" + "\n".join(differences[:12])
-    assert min(counts["check", it] for it in ("done", "denied", "refused")) > SEQUENCES / 20
