@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_health::Answer;
+use keystead_health::{Answer, Status};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -155,7 +155,8 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         output::print_escaped("")?;
         output::print_escaped(advice)?;
     }
-    if let Some(health) = health.filter(|it| !it.findings.is_empty() || !it.not_asked.is_empty()) {
+    // Advice alone leaves the report clean, as it was before an upgrade.
+    if let Some(health) = health.filter(|it| it.status() != Status::Ok) {
         output::print_escaped("")?;
         crate::health::print("Health", &health)?;
     }
