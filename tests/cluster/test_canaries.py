@@ -30,6 +30,7 @@ TELLING = {"GenerateDataKey", "GenerateDataKeyPair", "DeriveSharedSecret"}
 # How much of a secret is looked for; a line of its own in the list of what is.
 PART = 12
 IN_A_LINE = re.compile(rb"[^\0\n]{%d}" % PART)
+ZEROS = bytes(4096)
 
 
 def name():
@@ -191,4 +192,7 @@ def memory(process):
             limits, rights, *_ = line.split()
             if rights.startswith("rw") and "[vvar" not in line:
                 start, end = (int(limit, 16) for limit in limits.split("-"))
-                yield limits, os.pread(all_of.fileno(), end - start, start)
+                places = range(start, end, len(ZEROS))
+                pages = (os.pread(all_of.fileno(), len(ZEROS), place) for place in places)
+                # Most pages are unused, and nothing that is looked for contains a zero.
+                yield limits, b"".join(b"\0" if page == ZEROS else page for page in pages)
