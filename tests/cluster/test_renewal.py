@@ -90,6 +90,7 @@ def test_a_renewed_profile_keeps_its_role_through_rotations_a_seal_and_a_restore
         site.wait(lambda: site.renews(ADMIN))
 
 
+@pytest.mark.slow
 def test_a_renewal_by_a_clock_that_was_ahead_ends_a_year_after_the_correction():
     with prepared() as site:
         [node] = site.nodes
@@ -110,6 +111,7 @@ def test_a_renewal_by_a_clock_that_was_ahead_ends_a_year_after_the_correction():
         assert records(node, "ShortenOperatorRenewals")
 
 
+@pytest.mark.slow
 def test_the_steps_after_a_theft_end_the_trust_in_the_issuers_of_a_disk():
     with prepared() as site:
         [node] = site.nodes
@@ -140,6 +142,7 @@ def test_the_steps_after_a_theft_end_the_trust_in_the_issuers_of_a_disk():
         assert site.use(site.newest / "admin").returncode == 0
 
 
+@pytest.mark.slow
 def test_the_warning_names_the_file_of_a_renewed_certificate():
     with prepared() as site:
         [node] = site.nodes

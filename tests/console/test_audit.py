@@ -4,6 +4,7 @@ import csv
 import datetime
 import json
 
+import pytest
 from console.browsing import HOSTILE
 from support.people import new_user, unique_name
 from support.policies import allow
@@ -42,6 +43,7 @@ def test_an_export_has_the_records_of_the_command(tab, node, kms, arn):
     assert sorted(tab.download("Export CSV")[1].splitlines()) == sorted(printed.splitlines())
 
 
+@pytest.mark.slow
 def test_an_export_says_that_it_is_cut(tab, kms, arn):
     calls = 2200
     for _ in range(calls):

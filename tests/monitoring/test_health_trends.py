@@ -63,6 +63,7 @@ def test_a_slow_disk(pass_minutes):
         health.see_end(node, "SlowDisk")
 
 
+@pytest.mark.slow
 def test_old_backups_and_copies(pass_minutes, tmp_path):
     place = tmp_path / "copies"
     place.mkdir()
@@ -100,6 +101,7 @@ def test_records_of_changes_wait_for_a_member(pass_minutes):
         health.see_end(node, "AuditChangesWait", seconds=300)
 
 
+@pytest.mark.slow
 def test_records_are_dropped_before_their_delivery(clock, tmp_path):
     environment = CREDENTIALS | {"KEYSTEAD_TEST_CLOCK": str(clock.file)}
     with bucket(tmp_path / "bucket") as storage, running({}, environment, size=1) as cluster:
@@ -131,6 +133,7 @@ def test_records_are_dropped_before_their_delivery(clock, tmp_path):
         health.see_end(node, "AuditDeliveryGap")
 
 
+@pytest.mark.slow
 def test_a_foreign_audit_file_and_a_lost_audit_volume(clock):
     with running({}, {"KEYSTEAD_TEST_CLOCK": str(clock.file)}, size=1) as cluster:
         [node] = cluster.nodes

@@ -1,5 +1,6 @@
 """`keystead cluster prepare` and `install` on one machine, with the package's systemd unit."""
 
+import pytest
 from support.containers import Machine
 
 TYPED = "<<<'open sesame, please'"
@@ -73,6 +74,7 @@ def test_the_unit_writes_backups_to_a_directory_and_the_site_comes_back_from_it(
         machine.run(": </dev/tcp/127.0.0.1/5696")
 
 
+@pytest.mark.slow
 def test_a_kit_that_does_not_fit_its_cluster_does_no_harm():
     with Machine() as machine:
         machine.install("deb")

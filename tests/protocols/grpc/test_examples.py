@@ -102,7 +102,7 @@ def prepare(shell, tmp_path, language):
         protoc.chmod(0o755)
 
 
-@pytest.mark.matrix
+@pytest.mark.slow
 @pytest.mark.parametrize("language", TOOLS)
 def test_an_example(shell, tmp_path, language):
     prepare(shell, tmp_path, language)

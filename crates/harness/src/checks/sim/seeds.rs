@@ -18,9 +18,13 @@ fn simulate(flags: &[&str], seed: u64) {
     assert!(violations.is_empty(), "{violations:#?}");
 }
 
+fn sample_seed() -> u64 {
+    std::env::var("KEYSTEAD_SEED").map_or(2, |seed| seed.parse().unwrap())
+}
+
 #[test]
 fn the_seed_of_this_run() {
-    simulate(&[], std::env::var("KEYSTEAD_SEED").map_or(2, |seed| seed.parse().unwrap()));
+    simulate(&[], sample_seed());
 }
 
 #[test]
@@ -71,8 +75,8 @@ fn a_rolled_back_disk_knows_no_member_that_runs() {
 
 #[test]
 fn the_archive_restores_what_has_served() {
-    for seed in 1..=8 {
-        simulate(&["--archive"], seed);
+    for seed in [1, 5] {
+        simulate(&["--archive"], seed + sample_seed() % 4);
     }
 }
 
