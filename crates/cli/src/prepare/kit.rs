@@ -105,7 +105,11 @@ impl Contents for Kit {
     const LABEL: &str = "KEYSTEAD RECOVERY KIT";
 
     fn needs_release_0_6(&self) -> bool {
-        self.history.mentions_protocols() || self.buckets.backup_directory().is_some()
+        self.history.mentions_protocols()
+            || self.buckets.backup_directory().is_some()
+            || !self.succession.is_empty()
+            || self.renews.is_some()
+            || self.is_self_maintaining
     }
 }
 

@@ -46,6 +46,12 @@ pub struct Succession {
 }
 
 impl Succession {
+    pub fn is_empty(&self) -> bool {
+        self.next_node_ca.is_none()
+            && self.previous_node_cas.is_empty()
+            && self.previous_operator_cas.is_empty()
+    }
+
     /// `node_ca` is `None` if the user brings the nodes' certificates.
     pub fn take_step(
         &mut self,

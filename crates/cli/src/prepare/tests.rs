@@ -345,6 +345,28 @@ fn the_profile_of_a_reader_has_the_role_and_no_other_secret() {
     laptop.assert_refused(&format!("~/next {NEW} --reader carol"), &[], "cannot be used with");
 }
 
+#[test]
+fn a_kit_needs_release_0_6_only_if_release_0_5_would_lose_a_part() {
+    let mut kit = Laptop::new().prepare_production();
+    for (renews, maintains, expected) in
+        [(None, true, true), (Some(true), false, true), (None, false, false)]
+    {
+        (kit.renews, kit.is_self_maintaining) = (renews, maintains);
+        assert_eq!(encrypted::Contents::needs_release_0_6(&kit), expected);
+    }
+    for (option, expected) in [
+        ("--add-machine=d.example", false),
+        ("--successor=add", true),
+        ("--remove=previous-cas", true),
+        ("--successor=use", true),
+        ("--remove=previous-cas", false),
+    ] {
+        let line = CommandLine::try_parse_from(["prepare", "next", "--kit=kit", option]).unwrap();
+        kit.apply(&line.arguments).unwrap();
+        assert_eq!(encrypted::Contents::needs_release_0_6(&kit), expected, "{option}");
+    }
+}
+
 /// The frozen certificates expire, so this test reads only the encrypted files.
 #[test]
 fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
@@ -362,6 +384,7 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
     let seal_file = fs::read(laptop.path("seal.key")).unwrap();
     assert_eq!(STANDARD.decode(&kit.member.seal_file.0).unwrap(), seal_file);
     assert!(!kit.is_self_maintaining);
+    assert!(!encrypted::Contents::needs_release_0_6(&kit));
     assert!(kit.issuer_for("localhost").unwrap().is_none());
 
     let machine: MachineSecrets = decrypt(&laptop, "prod/machines/localhost/secrets.enc");
