@@ -5,6 +5,7 @@ import functools
 import http.server
 import json
 import os
+import socket
 import ssl
 import threading
 
@@ -18,7 +19,7 @@ from protocols.kmip.kmip_site import enrol
 from protocols.kubernetes.plugin import Plugin
 from protocols.tang.tang_site import gateway_of
 from protocols.xks.test_xks import Xks
-from support import ports
+from support import http2, ports
 from support.audit_answers import console, tailing
 from support.audit_trail import keystead, output
 from support.cluster import running
@@ -249,3 +250,31 @@ def test_gateways_are_ready_while_any_node_serves(cluster, tmp_path):
                 assert {get(address, "healthz").status for address in addresses} == {200}
             await_all(200, 1)
     cluster.settle()
+
+
+def test_a_grpc_client_is_sent_away_without_a_quorum_and_keeps_its_watch(cluster, tmp_path):
+    first, second, third = cluster.settle().nodes
+    token = output(write_profile(tmp_path, cluster, machines_of(cluster))("token")).strip()
+    tls = ssl.create_default_context(cafile=first.authority)
+    tls.set_alpn_protocols(["h2"])
+    plain = socket.create_connection((first.host, first.port), 30)
+    with http2.Connection(first, tls.wrap_socket(plain, server_hostname="localhost")) as client:
+
+        def is_serving():
+            message = client.receive(http2.DATA, stream=1).payload[5:]
+            answer = health_pb2.HealthCheckResponse.FromString(message)
+            return answer.status == answer.SERVING
+
+        with dead(second), dead(third):
+            eventually(lambda: not first.is_ready, 60, first.last_words)
+            client.call(1, "/grpc.health.v1.Health/Watch")
+            client.end(1)
+            while is_serving():
+                pass
+            # The node sends GOAWAY even if the deadline passes before the call fails.
+            metadata = [("authorization", f"Bearer {token}"), ("grpc-timeout", "500m")]
+            client.call(3, "/keystead.kms.v1.KeyManagementService/CreateKey", metadata)
+            client.end(3)
+            assert client.receive(http2.GOAWAY).payload[4:8] == bytes(4)
+            client.send(http2.PING, http2.ACK, payload=client.receive(http2.PING).payload)
+        assert is_serving()

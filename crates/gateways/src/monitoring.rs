@@ -10,6 +10,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
 use keystead_net::body::RequestBody;
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, Listener, ResponseFuture, Service, TlsSession};
 use keystead_telemetry::Metrics;
 use tokio::sync::Mutex;
@@ -123,7 +124,7 @@ struct OperationsPort {
 impl Service for OperationsPort {
     type ConnectionInfo = ();
 
-    fn connection_info(&self, _: IpAddr, _: Option<TlsSession<'_>>) {}
+    fn connection_info(&self, _: IpAddr, _: Option<TlsSession<'_>>, _: DrainSignal) {}
 
     fn answer(self: Arc<Self>, request: Request<RequestBody>, (): ()) -> ResponseFuture {
         let path = request.uri().path().to_owned();

@@ -45,7 +45,21 @@ pub(crate) struct Drain {
     _open: TaskTrackerToken,
 }
 
+/// Lets a service drain a connection, even after the client has cancelled its request.
+pub struct DrainSignal(CancellationToken);
+
+impl DrainSignal {
+    /// Asks the client to use a new connection, in HTTP/2 by GOAWAY. Its open streams continue.
+    pub fn send(&self) {
+        self.0.cancel();
+    }
+}
+
 impl Drain {
+    pub(crate) fn signal(&self) -> DrainSignal {
+        DrainSignal(self.signal.clone())
+    }
+
     /// Makes the connection take no more requests, and close after the last response.
     pub(crate) fn begin(&self) {
         self.signal.cancel();

@@ -11,7 +11,7 @@ mod chain;
 pub mod client;
 pub mod client_certificate;
 mod delegate_async_write;
-mod draining;
+pub mod draining;
 mod idle_strangers;
 pub mod listener;
 mod metered;

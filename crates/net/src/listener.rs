@@ -24,7 +24,7 @@ pub use tonic::body::Body;
 use crate::body::{RequestBody, ResponseBody};
 use crate::budget::{self, Budget};
 use crate::certificate_expiry::{self, CertificateExpiry};
-use crate::draining::{Drain, OpenConnections};
+use crate::draining::{Drain, DrainSignal, OpenConnections};
 use crate::idle_strangers::{IDLE_TIMEOUT, stranger_deadline};
 use crate::metered::MeteredStream;
 use crate::proxies::{Proxies, ProxyOptions};
@@ -84,6 +84,7 @@ pub trait Service: Send + Sync + 'static {
         &self,
         peer: IpAddr,
         session: Option<TlsSession<'_>>,
+        drain: DrainSignal,
     ) -> Self::ConnectionInfo;
 
     fn answer(
@@ -109,11 +110,12 @@ pub type ResponseFuture = BoxFuture<'static, Response<Body>>;
 type ConnectionHandler = Box<dyn Fn(Request<RequestBody>) -> ResponseFuture + Send>;
 
 /// A type-erased service. Generics would compile a copy of hyper for each service.
-type AnyService = Arc<dyn Fn(IpAddr, Option<TlsSession<'_>>) -> ConnectionHandler + Send + Sync>;
+type AnyService =
+    Arc<dyn Fn(IpAddr, Option<TlsSession<'_>>, DrainSignal) -> ConnectionHandler + Send + Sync>;
 
 fn erase_type(service: Arc<impl Service>) -> AnyService {
-    Arc::new(move |peer, session| {
-        let (service, caller) = (service.clone(), service.connection_info(peer, session));
+    Arc::new(move |peer, session, drain| {
+        let (service, caller) = (service.clone(), service.connection_info(peer, session, drain));
         Box::new(move |request| service.clone().answer(request, caller.clone()))
     })
 }
@@ -347,7 +349,7 @@ async fn serve_connection(
     let buffer = budget.reservation(shared.evicted.clone());
     let stream = MeteredStream::new(stream, budget, buffer, shared.requests.clone());
     let Some(acceptor) = acceptor else {
-        return serve_http(stream, shared, service(peer, None), drain, None).await;
+        return serve_http(stream, shared, service(peer, None, drain.signal()), drain, None).await;
     };
     let began = SystemTime::now();
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
@@ -359,7 +361,8 @@ async fn serve_connection(
             let connection = stream.get_ref().1;
             let chain = connection.peer_certificates();
             let certificate_expiry = chain.map(|chain| CertificateExpiry::of_chain(chain, began));
-            let handler = service(peer, Some(TlsSession { connection, certificate_expiry }));
+            let session = TlsSession { connection, certificate_expiry };
+            let handler = service(peer, Some(session), drain.signal());
             serve_http(stream, shared, handler, drain, certificate_expiry).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, %peer, "TLS handshake failed"),

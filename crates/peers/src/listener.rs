@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use http::Request;
 use keystead_net::body::RequestBody;
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service, TlsSession};
 use keystead_net::tls::TlsIdentity;
 use keystead_raft::peer::{IdentityError, NodeTlsIdentity, is_member_certificate};
@@ -161,7 +162,12 @@ impl Service for PeerService {
     /// The caller's Region, or `None` if the caller is not a peer. Its calls are then rejected.
     type ConnectionInfo = Option<CallingPeer>;
 
-    fn connection_info(&self, _: IpAddr, session: Option<TlsSession<'_>>) -> Self::ConnectionInfo {
+    fn connection_info(
+        &self,
+        _: IpAddr,
+        session: Option<TlsSession<'_>>,
+        _: DrainSignal,
+    ) -> Self::ConnectionInfo {
         peer_for_chain(&self.region, session?.connection.peer_certificates()?)
     }
 

@@ -10,6 +10,7 @@ use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
 use keystead_net::body::{self, BodyError, RequestBody};
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, ResponseFuture, Service, TlsSession};
 use keystead_net::proxies::Proxies;
 
@@ -42,7 +43,12 @@ pub struct TangService {
 impl Service for TangService {
     type ConnectionInfo = IpAddr;
 
-    fn connection_info(&self, address: IpAddr, _: Option<TlsSession<'_>>) -> IpAddr {
+    fn connection_info(
+        &self,
+        address: IpAddr,
+        _: Option<TlsSession<'_>>,
+        _: DrainSignal,
+    ) -> IpAddr {
         address
     }
 

@@ -10,6 +10,7 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use keystead_net::body::{self, BodyError, RequestBody};
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, KnownCaller, ResponseFuture, Service, TlsSession};
 use keystead_sigv4 as sigv4;
 use keystead_xks::ErrorName::{
@@ -48,7 +49,12 @@ pub struct Peer {
 impl Service for XksService {
     type ConnectionInfo = Peer;
 
-    fn connection_info(&self, address: IpAddr, tls: Option<TlsSession<'_>>) -> Peer {
+    fn connection_info(
+        &self,
+        address: IpAddr,
+        tls: Option<TlsSession<'_>>,
+        _: DrainSignal,
+    ) -> Peer {
         Peer {
             address,
             has_certificate: tls.is_some_and(|tls| tls.connection.peer_certificates().is_some()),

@@ -11,6 +11,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use keystead_audit::RecentEvents;
 use keystead_net::body::RequestBody;
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, ResponseFuture, Service, TlsSession};
 use keystead_server::{Frontend, is_from_web_page};
 use serde::Deserialize;
@@ -35,8 +36,9 @@ impl Service for DevNode {
         &self,
         peer: IpAddr,
         session: Option<TlsSession<'_>>,
+        drain: DrainSignal,
     ) -> Self::ConnectionInfo {
-        self.current_state().running.front.connection_info(peer, session)
+        self.current_state().running.front.connection_info(peer, session, drain)
     }
 
     fn answer(

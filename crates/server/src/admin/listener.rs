@@ -10,6 +10,7 @@ use keystead_audit::{AuditTrail, Operator};
 use keystead_lifecycle::renewal::{OperatorTrust, expiry_of};
 use keystead_net::body::RequestBody;
 use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER};
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service, TlsSession};
 use tonic::Status;
 use tonic::service::Routes;
@@ -81,6 +82,7 @@ impl Service for RemoteAdminService {
         &self,
         peer: IpAddr,
         session: Option<TlsSession<'_>>,
+        _: DrainSignal,
     ) -> Self::ConnectionInfo {
         let certificate = session?.connection.peer_certificates()?.first()?;
         let (name, role) = identify(certificate)?;

@@ -58,7 +58,13 @@ pub(super) async fn serve(
     let Reply { result, log_index: index, leader } = invoke(front, &request, context).await;
     let mut response = match result.and_then(|message| frame(&message)) {
         Ok(framed) => ok_response(reuse(&mut request.received.head.headers), framed, request_id),
-        Err(error) => error_to_status(&error, Some(request_id)).into_http(),
+        Err(error) => {
+            // A load balancer routes only a new connection to another node.
+            if error.http_status() >= 500 && front.lacks_quorum() {
+                info.drain.send();
+            }
+            error_to_status(&error, Some(request_id)).into_http()
+        }
     };
     add_index_and_leader_headers(response.headers_mut(), index, leader);
     response

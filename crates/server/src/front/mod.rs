@@ -29,6 +29,7 @@ use http::{HeaderMap, Response, StatusCode, header};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::registry::Registry;
 use keystead_net::body::{self, BodyError, RequestBody};
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{CloseConnection, KnownCaller, ResponseFuture, Service, TlsSession};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::throttle::FairScheduler;
@@ -146,8 +147,9 @@ impl Service for Frontend {
         &self,
         peer: IpAddr,
         session: Option<TlsSession<'_>>,
+        drain: DrainSignal,
     ) -> Arc<ConnectionInfo> {
-        Arc::new(ConnectionInfo::new(peer, session))
+        Arc::new(ConnectionInfo::new(peer, session, drain))
     }
 
     fn answer(
@@ -201,10 +203,12 @@ impl Service for Frontend {
 impl Frontend {
     /// Load balancers route only new connections away from a node that cannot serve.
     fn should_client_reconnect(&self, status: StatusCode) -> bool {
-        self.regions().iter().any(|region| {
-            let node = region.server.node();
-            node.is_out_of_service() || (status.is_server_error() && node.lacks_quorum())
-        })
+        self.regions().iter().any(|region| region.server.node().is_out_of_service())
+            || (status.is_server_error() && self.lacks_quorum())
+    }
+
+    fn lacks_quorum(&self) -> bool {
+        self.regions().iter().any(|region| region.server.node().lacks_quorum())
     }
 
     fn is_blocked_browser_request(&self, headers: &HeaderMap) -> bool {

@@ -9,6 +9,7 @@ use http::Request;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::random;
 use keystead_net::body::RequestBody;
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{CloseConnection, Listener, ResponseFuture, TlsSession};
 use keystead_types::RequestId;
 
@@ -53,7 +54,7 @@ impl StartStep {
 impl Service for StartStep {
     type ConnectionInfo = ();
 
-    fn connection_info(&self, _peer: IpAddr, _session: Option<TlsSession<'_>>) {}
+    fn connection_info(&self, _peer: IpAddr, _session: Option<TlsSession<'_>>, _: DrainSignal) {}
 
     fn answer(self: Arc<Self>, request: Request<RequestBody>, (): ()) -> ResponseFuture {
         Box::pin(async move {

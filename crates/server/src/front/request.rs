@@ -15,6 +15,7 @@ use keystead_net::body::RequestBody;
 use keystead_net::budget::Reservation;
 use keystead_net::certificate_expiry::CertificateExpiry;
 use keystead_net::client_certificate::{self, CertIdentity};
+use keystead_net::draining::DrainSignal;
 use keystead_net::listener::TlsSession;
 use keystead_net::proxies::Proxies;
 use keystead_region::throttle::Connection;
@@ -40,10 +41,11 @@ pub struct ConnectionInfo {
     certificate_expires_at: Option<UnixMillis>,
     pub(super) throttle_connection: Arc<Connection>,
     pub(super) request_permits: Arc<Semaphore>,
+    pub(super) drain: DrainSignal,
 }
 
 impl ConnectionInfo {
-    pub(super) fn new(peer: IpAddr, session: Option<TlsSession<'_>>) -> Self {
+    pub(super) fn new(peer: IpAddr, session: Option<TlsSession<'_>>, drain: DrainSignal) -> Self {
         let expiry = session.and_then(|session| session.certificate_expiry);
         let session = session.map(|session| session.connection);
         let tls = session.map(tls_details);
@@ -57,6 +59,7 @@ impl ConnectionInfo {
             certificate_expires_at: expiry.map(CertificateExpiry::unix_millis),
             throttle_connection: Connection::new(peer),
             request_permits: permits,
+            drain,
         }
     }
 }
