@@ -15,6 +15,7 @@ use keystead_health::Answer;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
 use keystead_node::audit::open_audit;
+use keystead_node::remembered_seeds::all_seeds;
 use keystead_node::setup::{build_node_setup, ensure_join_secret, read_join_credential};
 use keystead_node::{declared, serve};
 use keystead_raft::peer::GrpcTransport;
@@ -316,7 +317,7 @@ async fn init(
 async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
     let own = path.map(read_join_credential).transpose()?;
-    if let Some(seed) = cluster::find_member_seed(&config.cluster.seeds, own.as_ref()).await {
+    if let Some(seed) = cluster::find_member_seed(&all_seeds(config), own.as_ref()).await {
         bail!(
             "{seed} is a member of a cluster; nothing was changed. To add this node to it, run \
             `keystead server` with the seal file and the join secret of that member, or \
@@ -374,8 +375,8 @@ async fn join(arguments: JoinArguments) -> Result<()> {
             config.seals.open_available(&[]).context("open the seal of the cluster")?;
         }
         let seeds =
-            if arguments.seeds.is_empty() { &config.cluster.seeds } else { &arguments.seeds };
-        cluster::join(&config.region, &config.data_dir, &config.seals, seeds, &ticket).await?;
+            if arguments.seeds.is_empty() { all_seeds(&config) } else { arguments.seeds.clone() };
+        cluster::join(&config.region, &config.data_dir, &config.seals, &seeds, &ticket).await?;
     }
     print_line(&format!("{} is ready. Start the node with", config.data_dir.display()))?;
     print_line(&format!("  keystead server --config {}", arguments.config.path().display()))

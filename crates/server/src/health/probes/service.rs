@@ -73,8 +73,9 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
         Condition::NotReady if facts.served.enrolment.was_removed() => Finding::new(
             condition,
             "The node was removed from its cluster, so it serves no requests.",
-            "Stop the node. If it shall be a member again, move its data directory aside, and \
-             start it. Keep that directory: it may have audit records that the cluster lacks.",
+            "Stop the node. If it shall be a member again, move its data directory aside, make \
+             sure that cluster.seeds lists present members, and start it. Keep that directory: \
+             it may have audit records that the cluster lacks.",
         ),
         Condition::NotReady | Condition::AuditFailing => found.with_reason(reason),
         Condition::SeparateClusters => found.with_reason(&faults.other_clusters.join("; ")),
