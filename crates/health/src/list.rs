@@ -208,10 +208,10 @@ conditions! {
     AuditGap: Warning, Cluster, "docs/audit/audit-gaps.md"
         => "If you still have the old audit directory, bring its records back. Otherwise accept \
             the loss with `keystead audit acknowledge`; `keystead audit gaps` lists the ids.";
-    /// The node has dropped audit records before their time, to stay within audit.max_size.
+    /// The node has dropped audit records before their time, to stay within audit.max_size or its disk.
     AuditRecordsDropped: Warning, Member, "docs/audit/audit-storage.md", "KeysteadAuditRecordsDropped"
-        => "Raise audit.max_size. If you keep the records elsewhere, shorten audit.keep_for to \
-            what fits. The condition ends after a day.";
+        => "Make room on the disk, or raise audit.max_size. If you keep the records elsewhere, \
+            shorten audit.keep_for to what fits. The condition ends after a day.";
     /// More than 10,000 records of changes wait for a member to store them.
     AuditChangesWait: Warning, Cluster, "docs/recover/node-down.md", "KeysteadAuditChangesWait"
         => "Repair or remove the member that is down or cannot write its audit trail.";

@@ -80,6 +80,7 @@ class Years:
 
     def full_audit_disk(self, host: str) -> None:
         self.site.fill(host, TRAIL)
+        self.operator.audit_disk_filled_at = self.site.clock.ahead
         self.judge.check_service()
         self.operator.attend(*LACKS_ROOM)
 

@@ -4,6 +4,7 @@ import json
 import re
 import time
 from collections import Counter
+from datetime import timedelta
 from typing import Any
 
 from long.ten_years.clients import CA
@@ -36,6 +37,7 @@ class Operator:
         self.reason = ""
         self.done: list[object] = []
         self.was_switched_off = False
+        self.audit_disk_filled_at: timedelta | None = None
         # The directory whose folders the machines have. It may be years old.
         self.folders = "prod"
 
@@ -58,6 +60,9 @@ class Operator:
         # The elections of years fall into minutes. Just after a jump, the leader still has
         # readings of the members' clocks from before it.
         excused = {"FrequentElections", "ClockOffset"} if has_jumped else {"FrequentElections"}
+        # This condition lasts for a day after the operator has made room.
+        if self.site.clock.ahead == self.audit_disk_filled_at:
+            excused.add("AuditRecordsDropped")
         while True:
             answer = self.ask()
             assert time.monotonic() < deadline, (
@@ -96,6 +101,9 @@ class Operator:
             return self.acknowledge(finding["Subject"])
         if condition in LACKS_ROOM:
             return self.make_room(finding["Member"])
+        if condition == "AuditRecordsDropped" and self.audit_disk_filled_at is not None:
+            # It ends with the node's first reading after the clock's next step.
+            return False
         assert condition in PASSING, f"an unexpected finding: {json.dumps(finding, indent=2)}"
         return False
 

@@ -23,6 +23,7 @@ const INTERNAL_ERRORS: [&str; 3] = ["KMSInternalException", "InternalFailure", "
 /// Counters of incidents, with their labels. Their conditions last for a day.
 const INCIDENTS: &[(&str, &str, Condition)] = &[
     ("audit_dropped_total", "size", Condition::AuditRecordsDropped),
+    ("audit_dropped_total", "space", Condition::AuditRecordsDropped),
     ("audit_delivery_gaps_total", "", Condition::AuditDeliveryGap),
     ("audit_trees_restarted_total", "", Condition::AuditTreeRestarted),
 ];

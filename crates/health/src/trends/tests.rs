@@ -13,6 +13,7 @@ const THROTTLED: &str = r#"throttled_total{reason="quota",class="none"}"#;
 const QUICK_SYNCS: &str = r#"raft_sync_duration_seconds_bucket{le="0.1"}"#;
 const COPY_AGE: &str = r#"backup_copied_age_seconds{place="/mnt/a b"}"#;
 const DROPPED: &str = r#"audit_dropped_total{reason="size"}"#;
+const DROPPED_FOR_SPACE: &str = r#"audit_dropped_total{reason="space"}"#;
 const TERM: &str = r#"raft_term{region="eu-west-1"}"#;
 
 /// How much the counters of a busy, healthy node rise in a minute.
@@ -25,6 +26,7 @@ const COUNTERS: &[(&str, u64)] = &[
     (QUICK_SYNCS, 999),
     (TERM, 0),
     (DROPPED, 0),
+    (DROPPED_FOR_SPACE, 0),
     (r#"audit_dropped_total{reason="age"}"#, 100),
     ("audit_delivery_gaps_total", 0),
     ("audit_trees_restarted_total", 0),
@@ -85,6 +87,7 @@ fn late_work_counts_when_it_does_not_catch_up() {
 #[test]
 fn an_incident_counts_at_once() {
     provoke(Condition::AuditRecordsDropped, DROPPED, 1, 0);
+    provoke(Condition::AuditRecordsDropped, DROPPED_FOR_SPACE, 1, 0);
     provoke(Condition::AuditDeliveryGap, "audit_delivery_gaps_total", 1, 0);
     provoke(Condition::AuditTreeRestarted, "audit_trees_restarted_total", 1, 0);
 }
