@@ -1,9 +1,8 @@
 //! Compares this member's settings with those that the cluster has recorded.
 
 use keystead_health::{Condition, Finding, Place};
-use keystead_state::View;
+use keystead_lifecycle::renewal::is_copy;
 use keystead_state::proto::{MachineRecord, SetupRecord};
-use keystead_types::Incarnation;
 
 use crate::health::facts::{Facts, runs_in_chart};
 
@@ -24,19 +23,12 @@ pub(super) fn on_disk(facts: &Facts<'_>) -> Vec<Finding> {
         let cause = "This member's settings differ from the cluster's";
         found.push(finding(facts, Condition::SettingsDiffer, cause, record, own, &different));
     }
-    if !lost.is_empty() && !is_undecided_copy(facts.view) {
+    // A copy beside its original should not have the original's destinations.
+    if !lost.is_empty() && !is_copy(facts.view) {
         let cause = "No member has these settings as the cluster's earlier machines had them";
         found.push(finding(facts, Condition::SettingsLost, cause, record, own, &lost));
     }
     found
-}
-
-/// A copy beside its original should not have the original's destinations.
-fn is_undecided_copy(view: &View) -> bool {
-    let ancestry = view.lineage().ancestry();
-    ancestry
-        .origin()
-        .is_some_and(|from| ancestry.replacement_of(Incarnation(from.parent)).is_none())
 }
 
 fn finding(
