@@ -98,6 +98,7 @@ class Operator:
         if condition == "MemberUnreachable":
             return self.bring_back(finding["Member"])
         if condition == "AuditGap":
+            assert self.is_from_lost_disk(finding["Cause"]), f"an unexpected gap: {finding}"
             return self.acknowledge(finding["Subject"])
         if condition in LACKS_ROOM:
             return self.make_room(finding["Member"])
@@ -154,6 +155,12 @@ class Operator:
             return False
         self.site.await_ready(host)
         return True
+
+    def is_from_lost_disk(self, cause: str) -> bool:
+        """Whether the gap began before its member, or else the whole site, lost its disks."""
+        hosts = re.findall(r"member (\S+) lacks", cause) or list(HOSTS)
+        since = min(re.findall(r"(?:from|since) (\d{4}-\d\d-\d\d)", cause), default="")
+        return all(host in self.site.lost_on and since <= self.site.lost_on[host] for host in hosts)
 
     def acknowledge(self, gap: str) -> bool:
         """The list fails while a member is down, and the finding ends some seconds late."""

@@ -24,6 +24,8 @@ FOREIGN_FILE = "of-another-program"
 
 class Site:
     def __init__(self, folder: pathlib.Path) -> None:
+        # The date on which each host last lost its disks.
+        self.lost_on: dict[str, str] = {}
         """`folder` is on all machines, and outlasts them, like a file server in another site."""
         assert os.getppid() == 1, "run this with `scripts/long ten-years`, which isolates it"
         for command in (
@@ -97,6 +99,7 @@ class Site:
         self.keep_logs()
         for host in hosts:
             self.machines.pop(host).stop()
+            self.lost_on[host] = str(self.clock.now().date())
 
     def fill(self, host: str, disk: str) -> None:
         """Another program takes all but a hundredth of the disk."""
