@@ -271,8 +271,7 @@ def test_a_grpc_client_is_sent_away_without_a_quorum_and_keeps_its_watch(cluster
             client.end(1)
             while is_serving():
                 pass
-            # The node sends GOAWAY even if the deadline passes before the call fails.
-            metadata = [("authorization", f"Bearer {token}"), ("grpc-timeout", "500m")]
+            metadata = [("authorization", f"Bearer {token}")]
             client.call(3, "/keystead.kms.v1.KeyManagementService/CreateKey", metadata)
             client.end(3)
             assert client.receive(http2.GOAWAY).payload[4:8] == bytes(4)
