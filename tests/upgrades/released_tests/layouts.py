@@ -12,7 +12,10 @@ NO_PROGRAM = "they test the release's own scripts or manual, and start no progra
 PACKAGED = "they build the release's own packages and images"
 LONG = "only the release's long checks ran them, with other builds or large servers"
 VERSION = "they assert the release's own version or cluster version"
-REFERENCE = "they compare all help texts with the release's manual, so any addition fails"
+REFERENCE = "they compare all commands or metrics with the release's manual, so any addition fails"
+ALL_METRICS = (
+    "monitoring/test_prometheus.py::test_names_are_as_prometheus_recommends_and_the_old_ones_stay"
+)
 AUDITED_UPGRADES = [
     "test_audit.py::test_an_upgrade_keeps_every_record",
     "test_audit_coverage.py::test_an_upgrade_counts_the_earlier_uses_and_leaves_no_gap",
@@ -55,7 +58,7 @@ class OneProject(Layout):
                 *(f"upgrades/test_{name}.py" for name in ("mixed", "upgrade", "versions")),
                 *(f"audit/{test}" for test in AUDITED_UPGRADES),
             ],
-            REFERENCE: ["cli/test_reference.py"],
+            REFERENCE: ["cli/test_reference.py", ALL_METRICS],
             "they run the tests of an earlier release": ["upgrades/test_released_tests.py"],
         }
 
@@ -110,7 +113,7 @@ class ProjectPerFolder(Layout):
                 *(f"cluster/test_{name}.py" for name in ("mixed", "upgrade", "versions")),
                 *(f"cluster/{test}" for test in AUDITED_UPGRADES + DUAL_CONTROL_UPGRADES),
             ],
-            REFERENCE: ["conformance/test_reference.py"],
+            REFERENCE: ["conformance/test_reference.py", ALL_METRICS],
             "after the other tests of its file, it also fails with the program 0.5.0": [
                 "conformance/test_audit_commands.py::TestFiles::test_several_files_are_merged"
             ],
