@@ -55,7 +55,7 @@ pub async fn run(
             "the FIPS module passed its self-tests"
         );
     }
-    let known_seeds = remembered_seeds::all_seeds(config);
+    let known_seeds = remembered_seeds::configured_first(config);
     let gate = Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &known_seeds));
     let closing = gate.subscribe_to_sealing();
     let audit = open_audit(config)?;

@@ -34,6 +34,13 @@ pub fn all_seeds(config: &Config) -> Vec<String> {
     seeds
 }
 
+/// Returns the seeds of the configuration in their order, and then the other remembered addresses.
+pub(crate) fn configured_first(config: &Config) -> Vec<String> {
+    let mut seeds = config.cluster.seeds.clone();
+    seeds.extend(all_seeds(config).into_iter().filter(|seed| !config.cluster.seeds.contains(seed)));
+    seeds
+}
+
 /// Adds the remembered addresses to the seeds of a node that has set a damaged database aside, or
 /// that `keystead recover` has prepared to join.
 pub(crate) fn add_after_damage(config: &Config) -> Config {
