@@ -126,7 +126,10 @@ def run(program: str, released: str | None, megabytes: int, rounds: int) -> list
         for direction in (0, 1):
             seconds, peak = compare({name: pairs[name][direction] for name in pairs}, rounds)
             own, memory = seconds.pop("Keystead"), max(memory, peak)
+            of_release = seconds.pop("the release", None)
             ratios = ", ".join(f"{seconds[name] / own:.2f} times {name}" for name in seconds)
+            if of_release:
+                ratios += f". The release: {megabytes / of_release:,.0f} MB/s"
             print(f"{megabytes / own:,.0f} MB/s: {ratios}")
             missed += [name for name in AIMS if not signs and seconds[name] / own < AIMS[name]]
     print(f"{memory:.0f} MB")

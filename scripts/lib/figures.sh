@@ -17,6 +17,5 @@ show() { say "$1: $2"; }
 # very program.
 record() {
   show "$1" "$2"
-  "$ROOT/bench/record-figure" --program "$(binary)" \
-    ${KEYSTEAD_RELEASED_BIN:+--released "$KEYSTEAD_RELEASED_BIN"} -- "$1" "$2"
+  "$ROOT/bench/record-figure" --program "$(binary)" -- "$1" "$2"
 }

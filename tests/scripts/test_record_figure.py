@@ -26,7 +26,7 @@ ROWS = """\
 | other | stays |
 """
 # What the scripts record: `record 'MEASUREMENT' ...`.
-RECORDED = re.compile(r"\brecord(?:_line|_sides)? '([^']+)'")
+RECORDED = re.compile(r"\brecord(?:_sides)? '([^']+)'")
 
 
 class Clone:
@@ -40,7 +40,6 @@ class Clone:
             printed = subprocess.check_output([*git, *words.split()], cwd=folder, text=True)
         self.commit = printed[:12]
         self.build("release/keystead", self.commit)
-        self.build("old", "0123456789ab")
 
     def write(self, name, text):
         file = self.folder / name
@@ -52,7 +51,7 @@ class Clone:
         self.write(name, f"#!/bin/sh\necho '{name} 1.0.0 (commit {commit})'\n").chmod(0o755)
 
     def record(self, *arguments, program="release/keystead"):
-        command = ["bench/record-figure", "--program", program, "--released", "old", *arguments]
+        command = ["bench/record-figure", "--program", program, *arguments]
         return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
 
     def refuses(self, status, reason, *arguments, **options):
@@ -72,7 +71,7 @@ def clone(tmp_path):
 
 def test_a_new_build_empties_all_figures(clone):
     build, tables = clone.page.read_text().split("\n", 1)
-    assert clone.commit in build and "0123456789ab" in build
+    assert clone.commit in build
     assert tables == re.sub(r"\b\d\b( ms)?", "not measured", ROWS.split("\n", 1)[1])
 
 
@@ -85,10 +84,9 @@ def test_only_a_committed_release_build_begins_a_page(clone):
     clone.refuses(1, "names no commit", "--begin")
 
 
-@pytest.mark.parametrize("file, role", [("release/keystead", "program"), ("old", "release")])
-def test_a_figure_of_another_build_stays_out(clone, file, role):
-    clone.build(file, "ffffffffffff")
-    clone.refuses(0, f"the page is of another {role}", "lag", "5 ms")
+def test_a_figure_of_another_build_stays_out(clone):
+    clone.build("release/keystead", "ffffffffffff")
+    clone.refuses(0, "the page is of another program", "lag", "5 ms")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +98,6 @@ def test_a_figure_of_another_build_stays_out(clone, file, role):
         ("lag", "<b> *x* `y`", r"\<b\> \*x\* \`y\`"),
         ("lag", "-5 µs. The release: 6 µs", "-5 µs"),
         ("load", "12345/s, p99 0.1234 ms", "12,345 | 0.1234"),
-        ("load", "1,200/s. The release: 900/s", "1,200 | 900"),
         ("load", "4/s, 3 ms. The release: 2/s, 1 ms", "4 | 3"),
         ("load", "4 (3 to 5); 1.5 (1 to 2)", "4 (3 to 5) | 1.5 (1 to 2)"),
     ],
@@ -114,6 +111,7 @@ def test_a_value_fills_one_row(clone, name, value, cells):
 
 def test_too_few_numbers_fill_no_cell(clone):
     clone.refuses(0, "needs 2 numbers", "load", "5/s")
+    clone.refuses(0, "needs 2 numbers", "load", "1,200/s. The release: 900/s")
 
 
 @pytest.mark.parametrize("name", ["la", "Lag", "other", "measurement"])
