@@ -1,6 +1,6 @@
 name: release
 
-# docs/internals/releasing.md names the variable and the secrets that the repository needs.
+# contributing/releasing.md names the variable and the secrets that the repository needs.
 on:
   push:
     tags: ["v*"]

@@ -1,4 +1,4 @@
-# The image that takes the place of LocalStack's; see docs/use/testcontainers.md. Build it after that of a node:
+# The image that takes the place of LocalStack's; see docs/use/test-suites.md#testcontainers. Build it after that of a node:
 #
 #   docker build --file deploy/container/localstack.Containerfile --tag keystead-localstack deploy/container
 #

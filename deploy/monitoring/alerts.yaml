@@ -13,7 +13,7 @@ groups:
           summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}."
           runbook: >-
             Run `keystead health`, which names the cause and the next step.
-            See docs/operate/health.md.
+            See docs/operate/monitoring.md.
 
       - alert: KeysteadHealthWarning
         expr: >-
@@ -25,7 +25,7 @@ groups:
           summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}."
           runbook: >-
             Run `keystead health`, which names the cause and the next step.
-            See docs/operate/health.md.
+            See docs/operate/monitoring.md.
 
   - name: keystead-availability
     rules:
@@ -72,7 +72,7 @@ groups:
           runbook: >-
             Run `keystead unseal` on the node. If it has an automatic seal, its log says why the HSM or the other
             KMS did not open it.
-            See docs/recover/sealed-node.md.
+            See docs/recover/node-down.md#a-node-is-sealed.
 
       - alert: KeysteadNoLeader
         expr: keystead_raft_has_leader == 0
@@ -83,7 +83,7 @@ groups:
           runbook: >-
             The node reaches no majority. Start the missing members with their disks, and check the network on port
             9471. If disks are lost, keep every data directory, and run `keystead recover`.
-            See docs/recover/lost-majority.md.
+            See docs/recover/lost-data.md#the-majority-is-lost.
 
       - alert: KeysteadHistoryForked
         expr: keystead_history_forked == 1
@@ -103,7 +103,7 @@ groups:
           runbook: >-
             Inspect the difference with `keystead backup create --local` and `keystead backup compare`. Then run
             `keystead cluster repair` on this node. Do not empty its data directory.
-            See docs/recover/diverged-members.md.
+            See docs/recover/lost-data.md#a-member-has-diverged.
 
       - alert: KeysteadStatesDiffer
         expr: keystead_state_no_majority == 1
@@ -113,7 +113,7 @@ groups:
           runbook: >-
             All members still serve, and may decide requests differently. Start or upgrade the missing members. If no
             majority agrees then, compare their backups, and run `keystead cluster repair --from NODE` on the wrong ones.
-            See docs/recover/diverged-members.md.
+            See docs/recover/lost-data.md#a-member-has-diverged.
 
       - alert: KeysteadMemberUnreachable
         expr: keystead_raft_unreachable_members > 0
@@ -135,7 +135,7 @@ groups:
             Each election delays requests. Look for members that restart, for CPU limits that throttle them, for
             slow disks, and for packet loss between them. If keystead_raft_round_trip_seconds is above 0.15, raise
             cluster.election_timeout on all members.
-            See docs/operate/elections.md.
+            See docs/operate/members.md#slow-disks-and-distant-sites.
 
       - alert: KeysteadInternalErrors
         expr: >-
@@ -192,7 +192,7 @@ groups:
           runbook: >-
             Enlarge the data volume, or delete other files on it; never delete files of the database. The node
             continues without a restart when more than storage.min_free is free.
-            See docs/recover/full-disk.md.
+            See docs/recover/node-down.md#a-data-disk-is-full.
 
       - alert: KeysteadSlowDisk
         expr: >-
@@ -206,7 +206,7 @@ groups:
             Every change waits for the disks of a majority. Move other work off this disk, or use a faster one. If
             the node leads, run `keystead cluster transfer-leader NODE` on another member meanwhile.
             Beyond 1 s, changes begin to time out.
-            See docs/operate/elections.md.
+            See docs/operate/members.md#slow-disks-and-distant-sites.
 
       - alert: KeysteadClockOffset
         expr: keystead_raft_clock_offset_seconds > 2
@@ -227,7 +227,7 @@ groups:
           summary: A seed of {{ $labels.instance }} belongs to another cluster.
           runbook: >-
             If `cluster init` ran on several machines, each has its own keys. Send all clients to one node, keep
-            every data directory, and follow docs/recover/setup-mistakes.md#separate-clusters.
+            every data directory, and follow docs/recover/node-down.md#the-nodes-form-separate-clusters.
 
       - alert: KeysteadSharedAddress
         expr: keystead_shared_member_addresses > 0
@@ -237,7 +237,7 @@ groups:
           summary: Several members advertise the same address.
           runbook: >-
             `keystead status` names them. Give each node its own `cluster.advertise`, and restart one node at a
-            time. See docs/recover/setup-mistakes.md#members-share-an-address.
+            time. See docs/recover/node-down.md#members-share-an-address.
 
       - alert: KeysteadOtherIncarnation
         expr: keystead_other_incarnations > 0
@@ -248,7 +248,7 @@ groups:
           runbook: >-
             Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
             `keystead status` names the timelines.
-            See docs/recover/rolled-back-cluster.md#if-there-are-two-clusters.
+            See docs/recover/lost-data.md#if-there-are-two-clusters.
 
       - alert: KeysteadClockLeapt
         # A cluster may be off for a long weekend.
@@ -275,7 +275,7 @@ groups:
           runbook: >-
             Replace the certificate and its key; the node loads them without a restart. If the files are new
             already, the log says why it could not load them.
-            See docs/recover/expired-certificate.md.
+            See docs/recover/node-down.md#a-certificate-has-expired.
 
       - alert: KeysteadCaExpires
         # A CA that was renewed in the last week is short-lived, and counts only in its last two hours.
@@ -323,7 +323,7 @@ groups:
             The log names the cause. Make room on the audit volume or fix its permissions; the node then continues
             without a restart. If it stopped at audit.max_size, raise that and restart it. Never delete files in
             audit.directory.
-            See docs/recover/audit-failing.md.
+            See docs/recover/archive-failing.md#the-audit-trail-cannot-be-written.
 
       - alert: KeysteadAuditNearLimit
         # Not for a node that already drops records at its limit, or whose records expire as fast as new ones arrive.
@@ -361,7 +361,7 @@ groups:
           runbook: >-
             `keystead audit verify` names them. A replaced or restored audit volume explains it, and so does a change
             of audit.directory. Otherwise treat it as tampering, and keep a copy of the directory.
-            See docs/recover/audit-damage.md.
+            See docs/recover/archive-failing.md#audit-records-were-changed-or-damaged.
 
       - alert: KeysteadAuditDamaged
         expr: keystead_audit_damaged == 1
@@ -371,7 +371,7 @@ groups:
           runbook: >-
             `keystead audit verify` and the node's log name them. Unless the disk is faulty, treat it as tampering. The
             node keeps the files and goes on serving.
-            See docs/recover/audit-damage.md.
+            See docs/recover/archive-failing.md#audit-records-were-changed-or-damaged.
 
       - alert: KeysteadAuditChangesWait
         expr: keystead_audit_waiting_changes > 10000
@@ -393,7 +393,7 @@ groups:
           runbook: >-
             The log has the error. Check that the bucket exists, and that the node's credentials allow s3:PutObject.
             The node continues from where it was, unless retention drops those records first.
-            See docs/recover/audit-failing.md#delivery-to-s3-fails.
+            See docs/recover/archive-failing.md#delivery-to-s3-fails.
 
       - alert: KeysteadAuditDeliveryGap
         expr: increase(keystead_audit_delivery_gaps_total[1d]) > 0
@@ -403,7 +403,7 @@ groups:
           runbook: >-
             If `keystead audit search --operation DropAuditRecords` shows them, raise audit.max_size or audit.keep_for.
             Otherwise run `keystead audit verify`. The other members still have the records of changes.
-            See docs/recover/audit-failing.md#delivery-to-s3-fails.
+            See docs/recover/archive-failing.md#delivery-to-s3-fails.
 
   - name: keystead-data
     rules:
@@ -416,7 +416,7 @@ groups:
           runbook: >-
             Do not restart the node. Restore its seal file, or run `keystead seal add` while it still has the root
             key. If you changed to shares or a passphrase on purpose, silence this alert for a week.
-            See docs/recover/sealed-node.md#a-running-node-has-lost-its-seal.
+            See docs/recover/node-down.md#a-running-node-has-lost-its-seal.
 
       - alert: KeysteadBackupFails
         expr: increase(keystead_backup_failures_total[30m]) > 0
@@ -493,7 +493,7 @@ groups:
           runbook: >-
             A clone, a restored copy, a former site or a successor may serve, with other keys and rights; `keystead backup schedule`
             says which. Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
-            See docs/recover/rolled-back-cluster.md#if-there-are-two-clusters.
+            See docs/recover/lost-data.md#if-there-are-two-clusters.
 
       - alert: KeysteadErasureLate
         expr: keystead_erasure_pending_seconds > keystead_erasure_limit_seconds

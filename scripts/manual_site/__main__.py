@@ -27,9 +27,10 @@ def may_replace(site: Path) -> bool:
 def build(mdbook: str, site: Path) -> list[str]:
     """Builds the site, and returns what is wrong with it."""
     with tempfile.TemporaryDirectory() as temporary:
-        Book(ROOT, Path(temporary, "src")).write()
-        for name in "book.toml", "manual.css":
-            shutil.copy(HERE / name, temporary)
+        book = Book(ROOT, Path(temporary, "src"))
+        book.write()
+        Path(temporary, "book.toml").write_text((HERE / "book.toml").read_text() + book.redirects())
+        shutil.copy(HERE / "manual.css", temporary)
         command = [mdbook, "build", temporary, "--dest-dir", str(site)]
         variables = os.environ | {"MDBOOK_LOG": "warn"}
         done = subprocess.run(command, env=variables, stderr=subprocess.PIPE, text=True)

@@ -9,6 +9,7 @@ import re
 import shutil
 from pathlib import Path
 
+from .moved import moved
 from .sources import Link, project_files, replace_links, text_of
 
 IMAGES = (".png", ".svg")
@@ -22,7 +23,7 @@ class Book:
         self.folder = folder
         self.files = project_files(root)
         # Each file and folder that the copied pages link to.
-        self.linked = {self.manual / "SUMMARY.md"}
+        self.linked = {self.manual / "SUMMARY.md"} | {new.target for new in moved(root).values()}
 
     def write(self) -> None:
         """Copies the summary, and everything that links lead to from there."""
@@ -32,6 +33,22 @@ class Book:
                 self.copy(source)
             copied |= pending
         self.write_appendix()
+
+    def redirects(self) -> str:
+        """The table of book.toml that leads from each earlier address to its text."""
+
+        def html(page: Path) -> Path:
+            return self.destination(page).with_suffix(".html")
+
+        def with_anchor(path: object, link: Link) -> str:
+            return f"{path}#{link.anchor}" if link.anchor else str(path)
+
+        table = "\n[output.html.redirect]\n"
+        for old, new in moved(self.root).items():
+            source = with_anchor(html(old.target).relative_to(self.folder), old)
+            target = with_anchor(os.path.relpath(html(new.target), html(old.target).parent), new)
+            table += f'"/{source}" = "{target}"\n'
+        return table
 
     def destination(self, source: Path) -> Path:
         if source.is_relative_to(self.manual):

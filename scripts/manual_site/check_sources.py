@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from .moved import TABLE, moved, pointer_pages
 from .sources import Link, anchors, links, project_files, text_of
 
 # Messages, alerts and comments name a page by its path in the repository. In a string, the
@@ -20,6 +21,8 @@ def references(root: Path, file: Path) -> list[Link]:
     """The links of a Markdown page, or the pages of the manual that another file names."""
     if file.suffix == ".md":
         return links(file)
+    if file == root / TABLE:
+        return list(moved(root).values())
     text = text_of(file) or ""
     if "docs/" not in text:
         return []
@@ -41,20 +44,10 @@ def broken_links(root: Path) -> Iterator[str]:
 
 
 def unlisted_pages(root: Path) -> Iterator[str]:
-    """Each page is in the summary and in its folder's index, and each index in the main one.
-
-    So no page is more than two links away from the main index.
-    """
+    """Each page is in the index, and in the summary from which the site gets its menu."""
     manual = root / "docs"
-    summary = manual / "SUMMARY.md"
-    main_index = manual / "README.md"
-
-    @functools.cache
-    def listed_in(index: Path) -> set[Path]:
-        return {link.target for link in links(index)} if index.exists() else set()
-
-    for page in sorted(set(manual.rglob("*.md")) - {summary, main_index}):
-        index = main_index if page.name == "README.md" else page.with_name("README.md")
-        for listing in summary, index:
-            if page not in listed_in(listing):
-                yield f"{page.relative_to(root)}: add this page to {listing.relative_to(root)}"
+    listings = manual / "SUMMARY.md", manual / "README.md"
+    pages = set(manual.rglob("*.md")) - set(listings) - pointer_pages(root)
+    for listing in listings:
+        for page in sorted(pages - {link.target for link in links(listing)}):
+            yield f"{page.relative_to(root)}: add this page to {listing.relative_to(root)}"

@@ -90,6 +90,6 @@ def help_files(*program: str | Path) -> Tree:
         for page in Path(folder).iterdir():
             files[f"man/man1/{page.name}.gz"] = Entry(compressed(page.read_bytes()))
     # Messages name these pages, and a site in trouble may have no other copy.
-    for page in sorted(ROOT.glob("docs/**/*.md")):
+    for page in sorted([*ROOT.glob("docs/**/*.md"), ROOT / "docs/images/concepts.svg"]):
         files[f"doc/keystead/{page.relative_to(ROOT)}"] = Entry(page.read_bytes())
     return files | {"doc/keystead/settings.md": source("docs/reference/settings.md")}
