@@ -12,9 +12,11 @@ from manual.machine import eventually
 from support.pages import blocks
 
 PRODUCTION = "docs/start/production.md"
-KIT = "docs/start/recovery-kit.md"
-DRILL = "docs/operate/drills.md"
-LOST_SITE = "docs/recover/lost-site.md"
+CERTIFICATES = "docs/operate/certificates.md"
+MEMBERS = "docs/operate/members.md"
+# A runbook is a page and one of its sections.
+DRILL = ("docs/operate/backups.md", "Run a drill")
+LOST_SITE = ("docs/recover/lost-site.md", "Rebuild the cluster from the recovery kit")
 NODES = ("kms-0", "kms-1", "kms-2")
 PASSPHRASE = "open sesame, please"
 # The passphrase, and the access key for the buckets.
@@ -27,8 +29,9 @@ def commands(page: str, heading: str) -> list[str]:
     return [str(line) for line in block.replace("\\\n", "").splitlines()]
 
 
-def all_commands(page: str) -> list[str]:
-    return [line for heading in blocks(page) for line in commands(page, heading)]
+def all_commands(runbook: tuple[str, str]) -> list[str]:
+    page, section = runbook
+    return [line for heading in blocks(page, section=section) for line in commands(page, heading)]
 
 
 class Site(abc.ABC):
