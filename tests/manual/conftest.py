@@ -11,6 +11,11 @@ PROGRAM = binary().resolve()
 SECRETS = ("/etc/keystead/seal.key", "/etc/keystead/join.secret")
 TLS = ("/etc/keystead/ca.pem", "/etc/keystead/tls.crt", "/etc/keystead/tls.key")
 SERVERS = "DNS:kms-0.example,DNS:kms-1.example,DNS:kms-2.example"
+FIRST_KEY = """
+export AWS_ENDPOINT_URL_KMS=https://kms-0.example:9470 AWS_CA_BUNDLE=ca.pem
+export AWS_REGION=eu-central-1 AWS_DEFAULT_REGION=eu-central-1
+keystead key create --alias first
+"""
 # All tests, also those that this run leaves out.
 COLLECTED = []
 # All machines so far, also those that have stopped.
@@ -118,7 +123,7 @@ def configured(machines):
 
 @pytest.fixture(scope="session")
 def cluster(configured):
-    """Three machines that were made a cluster as the page about the installation says."""
+    """Three machines that were made a cluster as docs/start/by-hand.md says."""
     machines = configured("kms-0", "kms-1", "kms-2")
     for machine in machines:
         machine.is_shared = True
@@ -126,13 +131,13 @@ def cluster(configured):
         settings = machine.read("/etc/keystead/keystead.toml")
         settings = settings.replace("[cluster]", "[cluster]\nunseal_members = true")
         machine.write("/etc/keystead/keystead.toml", settings)
-    first, others, client = blocks("docs/start/installation.md")["By hand"]
+    first, others = blocks("docs/start/by-hand.md")["Start three nodes"]
     machines[0].follow(first)
     for machine in machines[1:]:
         machines[0].copy(machine, *SECRETS)
         machine.follow(others)
     machines[0].environment |= machines[0].exports()
-    machines[0].run(client)
+    machines[0].run(FIRST_KEY)
     endpoint = machines[0].environment["AWS_ENDPOINT_URL_KMS"]
     machines[0].environment |= {f"AWS_ENDPOINT_URL_{name}": endpoint for name in ("IAM", "STS")}
     for machine in machines[1:]:

@@ -32,9 +32,19 @@ SUDO = """sudo() {
 VARYING = re.compile(r"\bh?[0-9a-f]{8}[0-9a-f-]*\b|\d+|leader|follower")
 
 
-def follows(page):
-    """Marks a test that runs all commands of a page. `RecoverySite.assert_complete` checks that."""
-    return pytest.mark.runs(page, *blocks(page))
+def heading_of(runbook, start):
+    """The one heading with commands that begins with `start`. A runbook is a page and a section."""
+    page, section = runbook
+    [heading] = [one for one in blocks(page, section=section) if one.startswith(start)]
+    return heading
+
+
+def follows(runbook, *starts):
+    """Marks a test that runs all steps of a runbook, or only those that begin with `starts`.
+    `RecoverySite.assert_followed` checks that."""
+    page, section = runbook
+    headings = [heading_of(runbook, start) for start in starts] or blocks(page, section=section)
+    return pytest.mark.runs(page, *headings)
 
 
 def normalised(text):
@@ -43,7 +53,7 @@ def normalised(text):
 
 def assert_shown(page, heading, output):
     """Each line that the page shows under the heading is in the output. `…` stands for any text."""
-    for line in "".join(blocks(page, ["text"]).get(heading, [])).splitlines():
+    for line in "".join(blocks(page, ["text"])[heading]).splitlines():
         if "--+" in line or "+--" in line:
             continue  # This line belongs to a diagram.
         pattern = ".*".join(re.escape(part) for part in normalised(line).split("…"))
@@ -109,9 +119,9 @@ class RecoverySite(Namespaces):
             self.run(name, f"rm -r {DATA} && mv /snapshot {DATA}")
         self.systemctl("start", *names)
 
-    def step(self, page, start, *names, status=0, **placeholders):
+    def step(self, runbook, start, *names, status=0, **placeholders):
         """Runs the commands under the heading that begins with `start`, on each named machine."""
-        [heading] = [heading for heading in blocks(page) if heading.startswith(start)]
+        page, heading = runbook[0], heading_of(runbook, start)
         output = ""
         for block in blocks(page)[heading]:
             for placeholder, value in placeholders.items():
@@ -119,7 +129,8 @@ class RecoverySite(Namespaces):
             for name in names:
                 output += self.run_block(name, block, status)
         print(f"{page}: {heading}\n{output}")
-        assert_shown(page, heading, output)
+        if heading in blocks(page, ["text"]):
+            assert_shown(page, heading, output)
         self.followed.add((page, heading))
         return output
 
@@ -130,5 +141,5 @@ class RecoverySite(Namespaces):
         output = "".join(self.enter(line) for line in block.splitlines())
         return output + self.installation_output
 
-    def assert_complete(self, page):
-        assert {(page, heading) for heading in blocks(page)} <= self.followed
+    def assert_followed(self, page, *headings):
+        assert {(page, heading) for heading in headings} <= self.followed

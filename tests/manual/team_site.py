@@ -13,8 +13,6 @@ from manual.prepared_site import NODES, commands
 from support.pages import blocks
 
 TEAM = "docs/access/team.md"
-LOGIN = "docs/access/login.md"
-KEYCLOAK = "docs/access/keycloak.md"
 CONSOLE = "https://keys.example"
 # Keycloak and the browser run outside all machines.
 OUTSIDE = f"{NETWORK}.1"
@@ -42,7 +40,7 @@ class Team:
 
     def set_up(self):
         self.change_the_settings()
-        [block] = blocks(KEYCLOAK)["Create the client"]
+        [block] = blocks(TEAM)["Create the client in Keycloak"]
         subprocess.run(["sh", "-ec", block], env=os.environ | self.keycloak.variables, check=True)
         laptop = self.site.machines["laptop"]
         for block in blocks(TEAM)["Connect the provider"]:

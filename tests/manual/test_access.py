@@ -84,7 +84,24 @@ def test_everyday_access(node, text):
     node.run(f"(. ./billing.env; {encrypt})", status=3)
 
 
-@pytest.mark.runs(LEAK, *STEPS, "Check the result", "A person who leaves", "A session")
+@pytest.mark.runs(ACCESS, "The first administrator", "Add an application", "Add a colleague")
+@pytest.mark.runs(ACCESS, "Allow or disallow the use of a key")
+def test_a_colleague_gains_and_loses_the_use_of_a_key(node, text):
+    for heading in ("The first administrator", "Add an application", "Add a colleague"):
+        for block in text(ACCESS, heading):
+            follow(node, block)
+    allow, disallow = text(ACCESS, "Allow or disallow the use of a key")[0].splitlines()
+    node.run("echo hello | keystead key encrypt alias/invoices >secret")
+    decrypt = "keystead key decrypt --profile bob <secret 2>&1"
+    assert "AccessDenied" in node.run(decrypt, status=3)
+    node.run(allow)
+    assert node.run(decrypt).endswith("hello\n")
+    node.run(disallow)
+    assert "AccessDenied" in node.run(decrypt, status=3)
+    node.run("echo hello | keystead key encrypt alias/billing --profile bob")
+
+
+@pytest.mark.runs(LEAK, *STEPS, "6. Check the result", "A person who leaves", "A session")
 def test_a_leaked_credential(node, text):
     node.run("keystead user create alice --admin --out alice.env; . ./alice.env")
     node.run("keystead user create ci --admin --out ci.env; keystead key create --alias orders")
@@ -99,7 +116,7 @@ def test_a_leaked_credential(node, text):
         follow(node, block.replace(EXAMPLE_ID, leaked).replace("EVENT_ID", event))
     node.run("(. ./ci.env; keystead key decrypt <secret)", status=3)
     node.run("(. ./ci-new.env; keystead key decrypt <secret)")
-    for block in text(LEAK, "Check the result"):
+    for block in text(LEAK, "6. Check the result"):
         follow(node, block.replace(EXAMPLE_ID, leaked))
 
     statement = {

@@ -8,6 +8,11 @@ import pytest
 from manual.machine import eventually
 from support.pages import shown
 
+NODE_DOWN = "docs/recover/node-down.md"
+MISTAKES = "docs/recover/undo-a-mistake.md"
+FAILING = "docs/recover/archive-failing.md"
+IS_READY = "A node is down or not ready"
+DISABLED = "A key was disabled or scheduled for deletion"
 PASSPHRASE = "open sesame, please"
 READY = "curl --silent http://127.0.0.1:9472/readyz || true"
 # What somebody types at the commands that need a terminal.
@@ -85,13 +90,12 @@ def node(configured):
 SEARCHES = ("Search", "Export or follow the records", "Search with an access key")
 
 
-@pytest.mark.runs("docs/audit/audit.md", *SEARCHES)
-@pytest.mark.runs("docs/audit/key-usage.md", "Who used a key")
+@pytest.mark.runs("docs/audit/audit.md", *SEARCHES, "Who used a key")
 def test_searches(node, text):
     for heading in SEARCHES:
         node.follow(text("docs/audit/audit.md", heading))
     assert "Decrypt" in node.run("cat last-month.csv")
-    node.follow(text("docs/audit/key-usage.md", "Who used a key"))
+    node.follow(text("docs/audit/audit.md", "Who used a key"))
 
 
 VERIFICATIONS = ("Verify all members", "Prove one record", "For an auditor")
@@ -109,22 +113,21 @@ def test_verification(node, text):
 
 
 @pytest.mark.runs("docs/recover/symptoms.md", "Results of diagnose")
-@pytest.mark.runs("docs/recover/node-down.md", "Check the result")
-@pytest.mark.runs("docs/recover/expired-certificate.md", "Check the result")
+@pytest.mark.runs(NODE_DOWN, IS_READY, "A certificate has expired")
 def test_checks_of_a_healthy_node(node, text):
     node.follow(text("docs/recover/symptoms.md", "Results of diagnose"))
-    node.follow(text("docs/recover/node-down.md", "Check the result"))
-    node.follow(text("docs/recover/expired-certificate.md", "Check the result"))
+    node.follow(text(NODE_DOWN, IS_READY))
+    node.follow(text(NODE_DOWN, "A certificate has expired"))
 
 
-@pytest.mark.runs("docs/recover/disabled-key.md", "Steps", "Check the result")
+@pytest.mark.runs(MISTAKES, DISABLED, "Check that the key works")
 def test_a_key_that_is_pending_deletion(node, text):
     node.run("keystead key schedule-deletion alias/payments --yes")
-    node.follow(text("docs/recover/disabled-key.md", "Steps"))
-    node.follow(text("docs/recover/disabled-key.md", "Check the result"))
+    node.follow(text(MISTAKES, DISABLED))
+    node.follow(text(MISTAKES, "Check that the key works"))
 
 
-@pytest.mark.runs("docs/recover/lockout.md", "Reset the key policy", "Get back into the account")
+@pytest.mark.runs(MISTAKES, "Reset the key policy", "Get back into the account")
 def test_a_lockout(node, text):
     deny = {"Effect": "Deny", "Principal": "*", "Action": "kms:*", "Resource": "*"}
     policy = json.dumps({"Version": "2012-10-17", "Statement": [deny]})
@@ -133,31 +136,32 @@ def test_a_lockout(node, text):
         " --query KeyMetadata.KeyId --output text"
     ).strip()
     node.run(f"keystead key get-policy {key}", status=3)
-    node.follow(text("docs/recover/lockout.md", "Reset the key policy"), KEY_ID=key)
+    node.follow(text(MISTAKES, "Reset the key policy"), KEY_ID=key)
     node.run(f"keystead key get-policy {key}")
-    node.follow(text("docs/recover/lockout.md", "Get back into the account"))
+    node.follow(text(MISTAKES, "Get back into the account"))
 
 
-@pytest.mark.runs("docs/recover/sealed-node.md", "Steps", "Check the result")
+@pytest.mark.runs(NODE_DOWN, "A node is sealed", IS_READY)
 def test_a_sealed_node(node, text):
     node.run("keystead seal now")
     eventually(lambda: "is sealed" in node.run("keystead status 2>&1 || true"))
-    node.follow(text("docs/recover/sealed-node.md", "Steps"))
+    node.follow(text(NODE_DOWN, "A node is sealed"))
     node.await_ready()
-    node.follow(text("docs/recover/sealed-node.md", "Check the result"))
+    node.follow(text(NODE_DOWN, IS_READY))
 
 
-@pytest.mark.runs("docs/recover/audit-failing.md", "Steps", "Check the result")
+@pytest.mark.runs(FAILING, "The audit trail cannot be written")
+@pytest.mark.runs(NODE_DOWN, IS_READY)
 def test_a_full_audit_disk(node, text):
     node.run("cat /dev/zero >/var/log/keystead/other", status=1)
     eventually(lambda: "is full" in node.run(f"keystead key list || true\n{READY}"))
-    node.follow(text("docs/recover/audit-failing.md", "Steps"))
+    node.follow(text(FAILING, "The audit trail cannot be written"))
     node.run("rm /var/log/keystead/other")
     node.await_ready()
-    node.follow(text("docs/recover/audit-failing.md", "Check the result"))
+    node.follow(text(NODE_DOWN, IS_READY))
 
 
-@pytest.mark.runs("docs/audit/audit-gaps.md", "Acknowledge a gap")
+@pytest.mark.runs("docs/audit/audit-storage.md", "Acknowledge a gap")
 def test_a_lost_audit_directory(node, text):
     node.await_success("keystead audit checkpoints")
     node.stop()
@@ -165,7 +169,7 @@ def test_a_lost_audit_directory(node, text):
     node.start()
     eventually(lambda: "`requests`" in node.run("keystead audit gaps || true"))
     node.run("keystead audit search", status=1)
-    listing, acknowledgement = text("docs/audit/audit-gaps.md", "Acknowledge a gap")
+    listing, acknowledgement = text("docs/audit/audit-storage.md", "Acknowledge a gap")
     node.follow([listing])
 
     def search_succeeds():

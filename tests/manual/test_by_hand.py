@@ -19,8 +19,8 @@ def missing(node):
 
 
 @pytest.mark.slow
-@pytest.mark.runs(PAGE, "Three nodes", "Two seals", "An administrator")
-@pytest.mark.runs(PAGE, "The archive and alerts", "A drill")
+@pytest.mark.runs(PAGE, "Start three nodes", "Add a second seal", "Create an administrator")
+@pytest.mark.runs(PAGE, "Check the archive, and set up alerts", "Run a drill without a kit")
 def test_each_step_leaves_the_report(machines, text):
     *nodes, own, drill = everyone = machines("kms-0", "kms-1", "kms-2", "s3", "drill")
     first, [settings] = nodes[0], text(PAGE, "Write the files", "toml")
@@ -39,25 +39,25 @@ def test_each_step_leaves_the_report(machines, text):
         named = named.replace('advertise = "kms-0.', f'advertise = "{node.name}.')
         node.write(f"{FOLDER}/keystead.toml", named)
 
-    create, start = text(PAGE, "Three nodes")
+    create, start = text(PAGE, "Start three nodes")
     first.follow(create)
     eventually(lambda: missing(first) == ["three nodes", "two seals", "alerts", "a drill"])
     for node in nodes[1:]:
         first.copy(node, *SECRETS)
         last = node.follow(start)
-    first.run(*text(PAGE, "Two seals"), [PASSPHRASE, PASSPHRASE])
+    first.run(*text(PAGE, "Add a second seal"), [PASSPHRASE, PASSPHRASE])
     own.environment |= first.exports()
-    own.run(*text(PAGE, "An administrator"))
-    [schedule] = text(PAGE, "The archive and alerts")
+    own.run(*text(PAGE, "Create an administrator"))
+    [schedule] = text(PAGE, "Check the archive, and set up alerts")
     assert "LostWithSite" in first.run(schedule)
     for node in nodes:
         own.run(f"curl --fail --silent http://{node.name}.example:9472/metrics")
         eventually(lambda node=node: missing(node) == ["a drill"])
 
     eventually(lambda: "no change" in first.run(f"{schedule.strip()} | grep LostWithSite"))
-    drill.write(f"{FOLDER}/keystead.toml", *text(PAGE, "A drill", "toml"))
+    drill.write(f"{FOLDER}/keystead.toml", *text(PAGE, "Run a drill without a kit", "toml"))
     own.copy(drill, f"{FOLDER}/drill.txt", f"{FOLDER}/admin.env")
-    restore, record = text(PAGE, "A drill")
+    restore, record = text(PAGE, "Run a drill without a kit")
     drill.follow(restore, answers=[PASSPHRASE, "yes"])
     assert drill.printed.endswith("still here\n")
     assert missing(drill) == [step for step in STEPS if step != "two seals"]

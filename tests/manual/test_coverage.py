@@ -2,7 +2,7 @@
 
 import pytest
 from manual.conftest import COLLECTED
-from support.pages import CLIENT_PAGES, KUBERNETES_PAGES, PAGES, blocks, first_line, not_run
+from support.pages import PAGES, blocks, first_line, kubernetes_headings, not_run, recipe_headings
 
 
 def test_every_command_runs():
@@ -10,8 +10,8 @@ def test_every_command_runs():
     if not marks:
         pytest.skip("only some of the tests were asked for")
     run = {(mark.args[0], heading) for mark in marks for heading in mark.args[1:]}
-    pages = set(PAGES) - set(CLIENT_PAGES) - set(KUBERNETES_PAGES)
-    there = {(page, heading) for page in pages for heading in blocks(page, left_out=not_run())}
+    there = {(page, heading) for page in PAGES for heading in blocks(page, left_out=not_run())}
+    there -= recipe_headings() | kubernetes_headings()
     assert there - run == set(), "no test runs the commands under these headings"
     assert run - there == set(), "tests name headings without commands"
 

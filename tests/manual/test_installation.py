@@ -1,4 +1,4 @@
-"""Clusters, made in each of the ways of docs/start/installation.md."""
+"""Clusters, made in each of the ways of docs/start/by-hand.md."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from manual.conftest import PROGRAM
 from manual.machine import eventually
 from support.pages import ROOT
 
-PAGE = "docs/start/installation.md"
+PAGE = "docs/start/by-hand.md"
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_a_single_node(configured, text):
     machine.follow(*text(PAGE, "A single node"))
 
 
-@pytest.mark.runs(PAGE, "By hand")
+@pytest.mark.runs(PAGE, "Start three nodes")
 @pytest.mark.runs("docs/operate/certificates.md", "Create a CA")
 def test_by_hand(cluster):
     assert "alias/first" in cluster[2].run("aws kms list-aliases")

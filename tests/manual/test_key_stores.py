@@ -6,7 +6,7 @@ import pytest
 from manual.conftest import certificate
 from manual.machine import eventually
 
-STORES, XKS = "docs/use/key-stores.md", "docs/use/xks.md"
+STORES = "docs/use/key-stores.md"
 HSM, PROXY = "Keys in an HSM", "Keys behind an XKS proxy"
 TOKEN = """
 mkdir /tmp/tokens && echo 'directories.tokendir = /tmp/tokens' >/tmp/softhsm2.conf
@@ -15,8 +15,7 @@ softhsm2-util --init-token --free --label keystead --so-pin $PIN --pin $PIN
 """
 
 
-@pytest.mark.runs(STORES, HSM, PROXY)
-@pytest.mark.runs(XKS, "Run the proxy")
+@pytest.mark.runs(STORES, HSM, PROXY, "Run an XKS proxy for AWS")
 def test_both_kinds(machines, text):
     [machine] = machines("stores")
     machine.run(TOKEN + certificate("DNS:xks.example.com"))
@@ -25,7 +24,7 @@ def test_both_kinds(machines, text):
     machine.write("/tmp/stores.toml", "\n".join([*settings, 'timeout = "5s"']))
     machine.follow("keystead dev --ephemeral --config /tmp/stores.toml 2>audit.log")
     machine.environment |= machine.exports()
-    prepare, proxy = text(XKS, "Run the proxy")
+    prepare, proxy = text(STORES, "Run an XKS proxy for AWS")
     machine.run(prepare)
     machine.serve(proxy)
     eventually(lambda: "Serving the XKS" in machine.read("/tmp/served"))

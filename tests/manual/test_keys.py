@@ -33,13 +33,13 @@ def rows(table):
     "docs/use/keys.md",
     "Import key material",
     "Erase deleted key material",
-    "When a key was last used",
+    "Delete a key",
 )
 def test_keys(node, text):
     imports = [command for command, _ in shown(text("docs/use/keys.md", "Import key material")[0])]
     node.run("\n".join(imports))
     node.run("keystead key encrypt $id <material.key | keystead key decrypt | cmp - material.key")
-    [(delete, said)] = shown(text("docs/use/keys.md", "When a key was last used")[0])
+    [(delete, said)] = shown(text("docs/use/keys.md", "Delete a key")[0])
     key = re.search(r"--key-id (\S+)", delete)[1]
     id = node.environment["id"]
     asked = node.run(delete.replace(key, id), ["y"])
@@ -49,6 +49,23 @@ def test_keys(node, text):
     node.run("aws kms delete-imported-key-material --key-id $id")
     printed = node.run(erased.replace(key, id))
     assert "lost material at" in printed and "Erased" in printed
+
+
+@pytest.mark.runs("docs/use/keys.md", "Let others use a key")
+def test_a_user_gains_and_loses_the_use_of_a_key(machines, text):
+    [node] = machines("laptop")
+    node.follow("keystead dev --ephemeral")
+    node.environment |= node.exports()
+    node.run("keystead key create --alias payroll; keystead user create maria --out maria.env")
+    allow, disallow = text("docs/use/keys.md", "Let others use a key")[0].splitlines()
+    both_ways = "keystead key encrypt alias/payroll <<<hello >secret; keystead key decrypt <secret"
+    as_maria = f"(. ./maria.env; {both_ways}) 2>&1"
+    assert "AccessDenied" in node.run(as_maria, status=3)
+    node.run(allow)
+    assert node.run(as_maria) == "hello\n"
+    node.run(disallow)
+    assert "AccessDenied" in node.run(as_maria, status=3)
+    assert node.run(both_ways) == "hello\n"
 
 
 @pytest.mark.runs("docs/access/access.md", "Explain a decision")

@@ -9,12 +9,11 @@ import re
 import pytest
 from manual.conftest import PROGRAM, certificate
 from manual.machine import eventually
-from manual.prepared_site import KIT, NODES, PRODUCTION, Site, commands
+from manual.prepared_site import CERTIFICATES, MEMBERS, NODES, PRODUCTION, Site, commands
 from support.pages import ROOT, blocks
 
 OPERATORS = "docs/operate/operators.md"
-INVENTORY = "docs/audit/inventory.md"
-PCI_DSS = "docs/audit/pci-dss.md"
+EVIDENCE = "docs/audit/evidence.md"
 S3 = "aws --endpoint-url https://s3.example --region eu-central-1 --ca-bundle ca.pem s3"
 # What a package does. The service's user may be unable to enter the directory of the build.
 PACKAGE = f"""
@@ -130,12 +129,12 @@ def test_the_report_is_clean_and_the_kit_brings_the_site_back(site):
     site.restore(kit, ciphertext)
 
 
-@pytest.mark.runs(OPERATORS, "Add a reader", "Exclude an operator")
-@pytest.mark.runs(INVENTORY, "The inventory", "Unused permissions", "The credential report")
-@pytest.mark.runs(PCI_DSS, "Requirement 3.6: keys are protected")
-@pytest.mark.runs(PCI_DSS, "Requirement 3.7: keys are managed through their life")
+@pytest.mark.runs(OPERATORS, "Add an operator or a reader", "Exclude an operator")
+@pytest.mark.runs(EVIDENCE, "The inventory", "Unused permissions", "The credential report")
+@pytest.mark.runs(EVIDENCE, "Requirement 3.6: keys are protected")
+@pytest.mark.runs(EVIDENCE, "Requirement 3.7: keys are managed through their life")
 def test_an_auditor_needs_only_a_reader_and_security_audit(site):
-    site.follow(OPERATORS, "Add a reader")
+    site.follow(OPERATORS, "Add an operator or a reader")
     policy = "--policy-arn arn:aws:iam::aws:policy/SecurityAudit"
     site.on_laptop(f"keystead user create carol {policy} --ca-path carol/ca.pem --out carol.env")
     [key] = json.loads(site.on_laptop("keystead key list --output json"))
@@ -143,9 +142,8 @@ def test_an_auditor_needs_only_a_reader_and_security_audit(site):
     as_administrator = site.exports
     site.exports = f". ./carol.env; export KEYSTEAD_PROFILE=./carol KEY={key['Arn']}"
     site.on_laptop("mv prod away")
-    for page in (INVENTORY, PCI_DSS):
-        for heading in blocks(page):
-            site.follow(page, heading)
+    for heading in blocks(EVIDENCE):
+        site.follow(EVIDENCE, heading)
     assert "alias/first" in site.on_laptop("cat inventory.csv")
     assert "user/carol" in site.on_laptop("cat credentials.csv")
     assert "a reader's" in site.on_laptop("! keystead backup create copy 2>&1")
@@ -161,10 +159,11 @@ def test_an_auditor_needs_only_a_reader_and_security_audit(site):
 
 
 @pytest.mark.slow
-@pytest.mark.runs(KIT, "Renew the certificates", "Add a machine", "Replace a machine")
+@pytest.mark.runs(CERTIFICATES, "Renew the certificates")
+@pytest.mark.runs(MEMBERS, "Add a machine", "Replace a machine")
 def test_the_kit_renews_replaces_and_adds(site):
     served = "openssl s_client -connect kms-0.example:9470 </dev/null | openssl x509"
-    site.follow(KIT, "Renew the certificates")
+    site.follow(CERTIFICATES, "Renew the certificates")
     renewed = site.on_laptop("cat renewed/machines/kms-0.example/tls.crt")
     eventually(lambda: site.on_laptop(served) == renewed)
     site.on_laptop("KEYSTEAD_PROFILE=renewed/admin keystead status")
@@ -172,7 +171,7 @@ def test_the_kit_renews_replaces_and_adds(site):
     eventually(lambda: len(site.voters()) == 3)
     site.replace("kms-2", "kms-3")
     assert "the cluster exists already" in site.refusal_to_create("kms-2")
-    site.follow(KIT, "Replace a machine")
-    site.follow(KIT, "Add a machine")
+    site.follow(MEMBERS, "Replace a machine")
+    site.follow(MEMBERS, "Add a machine")
     site.await_nodes()
     eventually(lambda: site.voters() == [f"kms-{number}.example" for number in range(4)])

@@ -3,7 +3,9 @@
 import pytest
 from manual.machine import eventually
 
-PAGE = "docs/recover/archive-restore.md"
+PAGE = "docs/recover/lost-site.md"
+LOST_DATA = "docs/recover/lost-data.md"
+BACKUPS = "docs/operate/backups.md"
 DATA = "/var/lib/keystead"
 
 
@@ -58,23 +60,23 @@ def test_regions(configured, text):
     eu.run(fail_over, answers=["yes"])
 
 
-@pytest.mark.runs("docs/recover/recover.md", "Run it")
-@pytest.mark.runs("docs/operate/archive.md", "What a loss would cost")
+@pytest.mark.runs(LOST_DATA, "On a machine that was set up by hand")
+@pytest.mark.runs(BACKUPS, "What a loss would cost")
 @pytest.mark.runs(PAGE, "Restore the archive")
 def test_the_archive(configured, text):
     [machine] = configured("kms-0")
     path = "/etc/keystead/keystead.toml"
-    [section] = text("docs/operate/archive.md", "Turn it on", "toml")
+    [section] = text(BACKUPS, "Turn on backups and the archive", "toml")
     section = section.replace("s3://my-bucket/keystead", "/mnt/other-site")
     machine.write(path, machine.read(path) + section)
     machine.run("mkdir -p /mnt/other-site")
     machine.follow("keystead cluster init --account 111122223333\nkeystead server")
-    [schedule] = text("docs/operate/archive.md", "What a loss would cost")
+    [schedule] = text(BACKUPS, "What a loss would cost")
     eventually(lambda: "no change" in machine.run(f"{schedule.strip()} || true"), 60)
     machine.background[-1].terminate()
     machine.background[-1].wait()
     [restore] = text(PAGE, "Restore the archive")
-    [recover] = text("docs/recover/recover.md", "Run it")
+    [recover] = text(LOST_DATA, "On a machine that was set up by hand")
     for commands in recover, restore:
         machine.run(f"rm -r {DATA}/*")
         machine.follow(commands, answers=["yes"])

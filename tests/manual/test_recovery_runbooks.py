@@ -11,18 +11,18 @@ from manual.test_production import S3
 
 pytestmark = pytest.mark.slow
 
-BACKUPS = "docs/operate/backup-and-recovery.md"
-DAMAGED = "docs/recover/damaged-archive.md"
-DIVERGED = "docs/recover/diverged-members.md"
-EARLIER = "docs/recover/point-in-time.md"
-FAILING = "docs/recover/archive-failing.md"
-FORK = "docs/recover/forks.md"
-FULL_DISK = "docs/recover/full-disk.md"
-LOST_DISK = "docs/recover/lost-disk.md"
-LOST_MAJORITY = "docs/recover/lost-majority.md"
-ROLLED_BACK = "docs/recover/rolled-back-cluster.md"
-SALVAGE = "docs/recover/salvage.md"
-SIGNS = "How you recognise it"
+LOST_DATA = "docs/recover/lost-data.md"
+MISTAKES = "docs/recover/undo-a-mistake.md"
+ARCHIVE = "docs/recover/archive-failing.md"
+BACKUPS = ("docs/operate/backups.md", "Back up")
+CHOICE = (LOST_DATA, "Choose between histories")
+DAMAGED = (ARCHIVE, "The archive is damaged")
+DIVERGED = (LOST_DATA, "A member has diverged")
+EARLIER = (MISTAKES, "Go back to an earlier time")
+FAILING = (ARCHIVE, "Backups or the archive cannot be written")
+FULL_DISK = ("docs/recover/node-down.md", "A data disk is full")
+RECOVERY = (LOST_DATA, "Stop, recover, start and check")
+SALVAGE = (MISTAKES, "Salvage keys")
 FIRST, *OTHERS = NODES
 HARNESS = os.environ.get("KEYSTEAD_HARNESS", PROGRAM.with_name("keystead-harness"))
 
@@ -35,7 +35,7 @@ def site(machines, request):
         site.await_archive()
         yield site
         for mark in request.node.iter_markers("runs"):
-            site.assert_complete(mark.args[0])
+            site.assert_followed(*mark.args)
     finally:
         site.systemctl("kill", *site.machines)
         for machine in (site.store, *site.machines.values()):
@@ -55,34 +55,39 @@ def assert_decrypts(site, *aliases):
         assert site.on_laptop(f"keystead key decrypt <{alias}.txt") == "still here\n"
 
 
-def start_and_add_members(site, page, start_step, add_step):
-    site.step(page, start_step, FIRST)
+def stop_and_recover(site, name, situation):
+    """The page shows the output of the recovery under the heading of the situation."""
+    site.step(RECOVERY, "1", name)
+    assert_shown(LOST_DATA, situation, site.step(RECOVERY, "2", name))
+
+
+def start_and_add_members(site):
+    site.step(RECOVERY, "3", FIRST)
     site.await_serving(FIRST)
-    site.step(page, add_step, *OTHERS)
+    site.step(RECOVERY, "4", *OTHERS)
     site.await_all_voters()
-    site.step(page, "Check", FIRST)
+    site.step(RECOVERY, "5", FIRST)
 
 
-@follows(LOST_DISK)
-@follows(LOST_MAJORITY)
+@follows(RECOVERY, *"12345")
 def test_one_disk_and_then_the_majority_is_lost(site):
     site.systemctl("stop", "kms-2")
     site.run("kms-2", f"truncate --size 10 {DATA}/db/MANIFEST-*")
-    for step in "123":
-        site.step(LOST_DISK, step, "kms-2")
+    stop_and_recover(site, "kms-2", "Replace the member's data")
+    site.step(RECOVERY, "3", "kms-2")
     site.await_all_voters()
-    site.step(LOST_DISK, "Check", "kms-2")
+    site.step(RECOVERY, "5", "kms-2")
 
     site.systemctl("kill", *OTHERS)
     for name in OTHERS:
         site.run(name, f"rm -r {DATA}/*")
-    assert_shown(LOST_MAJORITY, SIGNS, site.await_output(FIRST, "keystead status", "no leader"))
+    status = site.await_output(FIRST, "keystead status", "no leader")
+    assert_shown(LOST_DATA, "The majority is lost", status)
     as_pod = "KEYSTEAD_HELM_RELEASE=keystead KEYSTEAD_HELM_NAMESPACE=keystead"
     plan = site.run(FIRST, f"{as_pod} keystead recover --plan")
     assert_shown("docs/recover/helm-runbooks.md", "Recover", plan)
-    for step in "12":
-        site.step(LOST_MAJORITY, step, FIRST)
-    start_and_add_members(site, LOST_MAJORITY, "3", "4")
+    stop_and_recover(site, FIRST, "Rebuild the cluster from a survivor")
+    start_and_add_members(site)
     assert_decrypts(site, "first")
 
 
@@ -98,13 +103,13 @@ def test_a_drill_and_then_the_site_is_lost(site):
 
     site.on_laptop("rm -r prod")
     site.replace(*NODES)
-    for step in ("1", "2", "3", "Check"):
+    for step in "1235":
         site.step(LOST_SITE, step, "laptop")
     site.exports = "export KEYSTEAD_PROFILE=new-site/admin"
     assert_decrypts(site, "first")
 
 
-@follows(ROLLED_BACK)
+@follows(RECOVERY, *"12345")
 def test_all_disks_are_rolled_back(site):
     site.take_snapshots(*NODES)
     new_key(site, "later")
@@ -113,13 +118,13 @@ def test_all_disks_are_rolled_back(site):
     site.roll_back(*NODES)
     for name in NODES:
         site.await_output(name, "keystead status", "this cluster was rolled back")
-    for step in "12":
-        site.step(ROLLED_BACK, step, FIRST)
-    start_and_add_members(site, ROLLED_BACK, "3", "4")
+    stop_and_recover(site, FIRST, "All disks were rolled back")
+    start_and_add_members(site)
     assert_decrypts(site, "first", "later")
 
 
-@follows(FORK)
+@follows(CHOICE)
+@follows(RECOVERY, *"1345")
 def test_the_history_forks(site):
     # The archive would stop the rolled-back members before they make a change.
     for name in NODES:
@@ -134,15 +139,16 @@ def test_the_history_forks(site):
     site.systemctl("start", FIRST)
     for name in NODES:
         site.await_output(name, "keystead status | grep 'Cause of the fork'", "Members")
-    assert_shown(FORK, SIGNS, site.await_output(FIRST, "keystead status", "now have different"))
+    status = site.await_output(FIRST, "keystead status", "now have different")
+    assert_shown(LOST_DATA, "The history has forked", status)
 
-    site.step(FORK, "1", FIRST)
-    plan = site.step(FORK, "2", FIRST)
+    site.step(RECOVERY, "1", FIRST)
+    plan = site.step(CHOICE, "Compare", FIRST)
     intact = re.findall(r"History (\w+) ends", plan.partition("- this node's")[0])[-1]
-    recovered = site.step(FORK, "3", FIRST, HISTORY=intact)
+    recovered = site.step(CHOICE, "Continue", FIRST, HISTORY=intact)
     assert "Check the policies" in recovered
     assert "alias/forked" not in recovered.partition("Create those again")[2]
-    start_and_add_members(site, FORK, "4", "5")
+    start_and_add_members(site)
     site.on_laptop(f"keystead key enable {forked_key}")
     assert forked_key in site.on_laptop("keystead key describe alias/forked")
     assert_decrypts(site, "intact", "forked")
@@ -150,6 +156,7 @@ def test_the_history_forks(site):
 
 
 @follows(EARLIER)
+@follows(RECOVERY, *"345")
 @follows(SALVAGE)
 def test_a_mistake_is_undone(site):
     before = site.on_laptop("sleep 1; date -u +%FT%TZ; sleep 1").strip()
@@ -158,14 +165,14 @@ def test_a_mistake_is_undone(site):
     third_key = new_key(site, "third")
     site.await_archive()
     site.step(EARLIER, "1", FIRST)
-    site.step(EARLIER, "2", *NODES)
-    for step in "34":
+    site.systemctl("stop", *NODES)
+    for step in "23":
         site.step(EARLIER, step, FIRST, TIME=before)
-    start_and_add_members(site, EARLIER, "5", "6")
+    start_and_add_members(site)
     for step in "12":
         site.step(SALVAGE, step, FIRST, SOURCE="s3://backups/keystead", KEY=second_key)
     site.step(SALVAGE, "3", "laptop", KEY=second_key)
-    site.step(EARLIER, "7", FIRST)
+    site.step(EARLIER, "5", FIRST)
     site.on_laptop(f"keystead key enable {third_key}")
     assert_decrypts(site, "first", "second", "third")
 
@@ -183,17 +190,17 @@ def test_a_member_diverges_and_then_lacks_space(site):
     )
     site.systemctl("start", FIRST)
     site.await_output(FIRST, "keystead status | grep 'Diverged at *[0-9]'", "Diverged at")
-    assert_shown(DIVERGED, SIGNS, site.run(FIRST, "keystead status"))
+    assert_shown(*DIVERGED, site.run(FIRST, "keystead status"))
     former_state = re.search(r"\S+\.backup", site.step(DIVERGED, "1", FIRST))[0]
     site.await_output(FIRST, "keystead status", "agrees")
-    for step in ("2", "3", "Check"):
+    for step in "23":
         site.step(DIVERGED, step, FIRST, FILE=former_state)
 
     site.systemctl("stop", FIRST)
     site.run(FIRST, "KEYSTEAD_STORAGE_MIN_FREE=9000GiB systemctl start keystead")
     create = f"keystead key create --endpoint-url https://{FIRST}.example:9470"
-    assert_shown(FULL_DISK, SIGNS, site.await_output("laptop", create, "disk space"))
-    site.step(FULL_DISK, "1", FIRST)
+    assert_shown(*FULL_DISK, site.await_output("laptop", create, "disk space"))
+    site.step(FULL_DISK, "Free", FIRST)
     site.run(FIRST, "systemctl stop keystead && systemctl start keystead")
     site.await_serving(FIRST)
     site.step(FULL_DISK, "Check", FIRST)
@@ -210,7 +217,7 @@ def test_the_archive_fails_and_then_is_damaged(site):
     site.step(BACKUPS, "Back up", FIRST)
     site.store.run("ip link set eth0 up")
     site.await_archive()
-    site.step(FAILING, "Check", FIRST)
+    site.step(FAILING, "3", FIRST)
 
     segments = f"{S3} ls --recursive s3://backups | grep -o 'keystead/.*segment$'"
     early_segments = site.store.run(segments).split()
@@ -221,4 +228,4 @@ def test_the_archive_fails_and_then_is_damaged(site):
     site.store.run(f"{S3} sync s3://backups bucket")
     site.store.run(f"cd bucket && truncate --size -1 {' '.join(early_segments)}")
     site.store.run(f"{S3} sync bucket s3://backups")
-    site.step(DAMAGED, "1", FIRST, status=1)
+    site.step(DAMAGED, "The archive", FIRST, status=1)

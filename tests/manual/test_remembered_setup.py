@@ -4,7 +4,7 @@ import json
 
 import pytest
 from manual.machine import eventually
-from manual.prepared_site import KIT, NODES, commands
+from manual.prepared_site import MEMBERS, NODES, commands
 from manual.recovery_site import RecoverySite
 
 CONFIGURATION = "/etc/keystead/keystead.toml"
@@ -60,7 +60,7 @@ def assert_adopted(site, *names):
 def test_a_replaced_machine_and_a_restored_site_serve_kmip(site):
     eventually(lambda: len(recorded_names(site)) == 3)
     site.replace("kms-2")
-    site.follow(KIT, "Replace a machine")
+    site.follow(MEMBERS, "Replace a machine")
     assert_adopted(site, "kms-2")
 
     site.on_laptop("keystead key create")
@@ -73,7 +73,7 @@ def test_a_replaced_machine_and_a_restored_site_serve_kmip(site):
 
 
 @pytest.mark.slow
-@pytest.mark.runs(KIT, "Rename machines")
+@pytest.mark.runs(MEMBERS, "Rename or move machines")
 def test_one_machine_and_then_all_get_new_names(site):
     def name_in_dns(names):
         hosts = {new: site.machines[old] for new, old in zip(names, NODES, strict=True)}
@@ -94,7 +94,7 @@ def test_one_machine_and_then_all_get_new_names(site):
             site.on_laptop(f"keystead status --address {host}:9473")
 
     hosts = name_in_dns(["kms-0", "kms-1", "safe-2"])
-    for line in commands(KIT, "Rename machines"):
+    for line in commands(MEMBERS, "Rename or move machines"):
         site.enter(line)
     restart(site, "kms-2")
     await_names(hosts, "renamed")

@@ -7,19 +7,18 @@ from manual.conftest import certificate
 from manual.machine import eventually
 
 
-@pytest.mark.runs("docs/operate/members.md", "Upgrade")
-@pytest.mark.runs("docs/operate/upgrade.md", "From 0.1.0")
+@pytest.mark.runs("docs/operate/upgrade.md", "Upgrade", "From 0.1.0")
 def test_upgrade(cluster, text):
-    [restart] = text("docs/operate/members.md", "Upgrade")
+    [restart] = text("docs/operate/upgrade.md", "Upgrade")
     [policies] = text("docs/operate/upgrade.md", "From 0.1.0")
     cluster[0].run(restart)
     cluster[0].run("keystead backup create state.backup")
     cluster[0].run(policies)
 
 
-@pytest.mark.runs("docs/operate/members.md", "Replace the authority of the members' certificates")
+@pytest.mark.runs("docs/operate/members.md", "Replace the cluster CA")
 def test_new_authority(cluster, text):
-    [rotate] = text("docs/operate/members.md", "Replace the authority of the members' certificates")
+    [rotate] = text("docs/operate/members.md", "Replace the cluster CA")
     assert "trust no other" in cluster[0].run(rotate)
 
 
@@ -38,10 +37,10 @@ def test_sessions_and_accounts(cluster, text):
     machine.run(accounts.replace("111122223333", "444455556666"))
 
 
-@pytest.mark.runs("docs/access/declared-accounts.md", "Declared accounts")
+@pytest.mark.runs("docs/access/access.md", "Declared accounts")
 def test_declared_accounts(cluster, configured, text):
     machine = cluster[0]
-    page = "docs/access/declared-accounts.md"
+    page = "docs/access/access.md"
     machine.write("/etc/keystead/declared.toml", text(page, "Declared accounts", "toml")[0])
     allow = {"Statement": {"Effect": "Allow", "Action": "kms:*", "Resource": "*"}}
     trust = {"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": "*"}}
@@ -103,10 +102,10 @@ def test_seals(cluster, text):
     assert "AWS_SECRET_ACCESS_KEY" in leader.run(restore, ["open sesame, please", ""] * 2)
 
 
-@pytest.mark.runs("docs/operate/certificates.md", "Operators on other machines")
+@pytest.mark.runs("docs/operate/operators.md", "Operators on other machines")
 def test_operators_on_other_machines(configured, text):
     machine, laptop = configured("kms-0", "laptop")
-    page, heading = "docs/operate/certificates.md", "Operators on other machines"
+    page, heading = "docs/operate/operators.md", "Operators on other machines"
     machine.run(certificate("DNS:alice.operators.example", name="alice", ca="operators"))
     settings = machine.read("/etc/keystead/keystead.toml") + text(page, heading, "toml")[0]
     machine.write("/etc/keystead/keystead.toml", settings)

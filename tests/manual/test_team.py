@@ -8,12 +8,13 @@ import pytest
 from long.keycloak.keycloak import PASSWORD, Keycloak
 from manual.machine import eventually
 from manual.prepared_site import commands
-from manual.team_site import CONSOLE, KEYCLOAK, LOGIN, OUTSIDE, TEAM, Team, Visitor
+from manual.team_site import CONSOLE, OUTSIDE, TEAM, Team, Visitor
 from manual.test_production import Namespaces
 from playwright.sync_api import sync_playwright
 from support.pages import blocks
 
 pytestmark = pytest.mark.long
+SIGN_IN, SIGN_OUT = "Sign in on the command line", "Sign out on the command line"
 ENCRYPT = "aws kms encrypt --key-id alias/team --plaintext fileb:///etc/hosts"
 WHO_AM_I = "aws --profile work sts get-caller-identity --query Arn --output text"
 RECORD = "/root/.aws/credentials.sign-ins/work.json"
@@ -45,7 +46,7 @@ def colleague(team):
     return team.colleague
 
 
-@pytest.mark.runs(KEYCLOAK, "Create the client")
+@pytest.mark.runs(TEAM, "Create the client in Keycloak")
 @pytest.mark.runs(TEAM, "Connect the provider", "Serve the console")
 def test_three_commands_lead_to_a_colleagues_first_encryption(team, browser, colleague):
     assert len(team.own_commands) == 3 and "{" not in "".join(team.own_commands)
@@ -122,7 +123,7 @@ def test_a_wrong_redirect_address_is_named(team, browser):
 
 def start_login(team, colleague, command, link):
     """Returns the running command, and the address that it prints."""
-    [profile] = blocks(LOGIN, ["ini"])["Sign in"]
+    [profile] = blocks(TEAM, ["ini"])[SIGN_IN]
     colleague.write("/root/.aws/keystead-ca.pem", team.cluster_ca)
     colleague.write("/root/.aws/config", profile)
     process = colleague.serve(team.adapted(command))
@@ -131,7 +132,7 @@ def start_login(team, colleague, command, link):
 
 
 def log_in_with_browser(team, browser, colleague):
-    [command] = commands(LOGIN, "Sign in")
+    [command] = commands(TEAM, SIGN_IN)
     process, url = start_login(team, colleague, command, r"this machine:\n(\S+)\n")
     dev = Visitor(browser, "dev")
     dev.page.goto(url)
@@ -150,7 +151,7 @@ def forget_sessions(colleague):
     colleague.write(RECORD, json.dumps(record | {"Sessions": []}), 0o600)
 
 
-@pytest.mark.runs(LOGIN, "Sign in", "Sign out")
+@pytest.mark.runs(TEAM, SIGN_IN, SIGN_OUT)
 def test_login_renews_its_session_until_the_logout(team, browser, colleague):
     log_in_with_browser(team, browser, colleague)
     renew = f"keystead credentials renew {RECORD}"
@@ -159,7 +160,7 @@ def test_login_renews_its_session_until_the_logout(team, browser, colleague):
     assert colleague.run(WHO_AM_I).endswith("assumed-role/key-users/dev\n")
     assert json.loads(colleague.run(renew))["AccessKeyId"] != first["AccessKeyId"]
     copy = colleague.read(RECORD)
-    [logout] = commands(LOGIN, "Sign out")
+    [logout] = commands(TEAM, SIGN_OUT)
     assert colleague.run(logout) == "Profile work is signed out.\n"
     colleague.write(RECORD, copy, 0o600)
     forget_sessions(colleague)
@@ -168,7 +169,7 @@ def test_login_renews_its_session_until_the_logout(team, browser, colleague):
 
 @pytest.mark.parametrize(("person", "status"), [("dev", 0), ("eve", 3)])
 def test_the_device_flow_gives_the_role_only_to_its_group(team, colleague, person, status):
-    [command] = commands(LOGIN, "Sign in")
+    [command] = commands(TEAM, SIGN_IN)
     command = command.replace("--browser --renew-for 12h", "--session-name ada")
     process, url = start_login(team, colleague, command, r"Or open (\S+) ")
     team.keycloak.approve(url, person)

@@ -7,7 +7,7 @@ import pytest
 from manual.machine import eventually
 
 KUBERNETES, SUITES, JWKS = "docs/use/kubernetes.md", "docs/use/test-suites.md", "docs/use/jwks.md"
-MEASURING = "docs/operate/measuring.md"
+MEASURING = "docs/operate/sizing.md"
 
 
 @pytest.mark.runs(KUBERNETES, "Create a key and a user")
@@ -16,7 +16,11 @@ def test_the_plugin_works_with_the_key_and_the_settings(configured, text):
     node.follow("keystead cluster init --account 111122223333\nkeystead server")
     endpoint = {"AWS_ENDPOINT_URL": "https://kms-0.example:9470", "AWS_CA_BUNDLE": "ca.pem"}
     node.environment |= node.exports() | endpoint | {"AWS_DEFAULT_REGION": "eu-central-1"}
-    node.run(*text(KUBERNETES, "Create a key and a user"))
+    [create] = text(KUBERNETES, "Create a key and a user")
+    node.run(create)
+    first_credentials = node.read(f"{node.folder}/credentials")
+    node.run(f"set +e\n{create}")
+    assert node.read(f"{node.folder}/credentials") == first_credentials, "a repetition keeps them"
     for name in ("credentials", "ca.pem"):
         control_plane.write(f"/etc/keystead-kms/{name}", node.read(f"{node.folder}/{name}"))
     control_plane.run(*text(KUBERNETES, "Run the plugin", "ini"))
