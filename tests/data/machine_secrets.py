@@ -1,4 +1,4 @@
-"""Decrypts the `secrets.enc` of a prepared machine, by docs/internals/cryptography.md.
+"""Decrypts the `secrets.enc` of a prepared machine, by docs/guarantees/cryptography.md.
 
 Only `keystead cluster install` reads that file, and it needs root and systemd.
 """

@@ -1,5 +1,8 @@
-"""The drill: a cluster is gone, and a backup and three shares are all that is left. Somebody who types what
-docs/recover/archive-restore.md says, and nothing else, gets a cluster that opens the old ciphertexts."""
+"""The drill: a cluster is gone, and a backup and three shares are all that is left.
+
+Somebody who types what docs/recover/lost-site.md says, and nothing else, gets a cluster that opens
+the old ciphertexts.
+"""
 
 import json
 import os
@@ -14,8 +17,8 @@ from support.sealing import add, seal_file, unformed
 from support.typist import Typist
 from support.writers import check_opens, writing
 
-DOCUMENT = pathlib.Path(__file__).parents[2] / "docs/recover/archive-restore.md"
-HEADING = "## Restore a backup"
+DOCUMENT = pathlib.Path(__file__).parents[2] / "docs/recover/lost-site.md"
+HEADING = "### Restore a backup"
 
 
 def commands():

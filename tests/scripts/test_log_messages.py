@@ -6,7 +6,7 @@ import re
 import pytest
 
 ROOT = pathlib.Path(__file__).parents[2]
-PAGE = (ROOT / "docs/recover/troubleshooting.md").read_text()
+PAGE = (ROOT / "docs/reference/messages.md").read_text()
 CALL = re.compile(r"tracing::(?:error|warn)!\((.*?)\)\s*(?:;|,\n|\})", re.DOTALL)
 TEXT = re.compile(r'(?<!= )"((?:[^"\\]|\\.)*)"', re.DOTALL)
 # What runs in no node.

@@ -1,18 +1,20 @@
 """The checks of links notice each kind of mistake, and the site has all that its pages link to."""
 
+import tomllib
 from pathlib import Path
 
 import pytest
 from manual_site import check_html, check_sources
 from manual_site.__main__ import MARKER, may_replace
 from manual_site.book import Book
+from manual_site.moved import TABLE
 
 # These paths are put together, because the check of links also reads this file.
 DOCS = Path("docs")
 INDEX = DOCS / "README.md"
 SUMMARY = DOCS / "SUMMARY.md"
-SECTION = DOCS / "use/README.md"
 PAGE = DOCS / "use/keys.md"
+POINTER = DOCS / "rotation.md"
 
 
 def write(root, files):
@@ -24,9 +26,8 @@ def write(root, files):
 @pytest.fixture
 def root(tmp_path):
     files = {
-        INDEX: "[Use](use/README.md)",
-        SUMMARY: "- [Index](README.md)\n- [Use](use/README.md)\n  - [Keys](use/keys.md)\n",
-        SECTION: "[`keys`](keys.md#rotate-1) [web](https://example.org) `f[T](code)`",
+        INDEX: "[`keys`](use/keys.md#rotate-1) [web](https://example.org) `f[T](code)`",
+        SUMMARY: "- [Index](README.md)\n- [Keys](use/keys.md)\n",
         PAGE: "# Rotate\n## Rotate\n```sh\n# comment\nf[T](code)\n```\n",
         "deploy/alerts.yaml": f"runbook: See {PAGE}#rotate.",
     }
@@ -47,15 +48,48 @@ def test_a_correct_manual_passes(root):
         ("main.rs", f'bail!("see {DOCS}/keys.md")', "no such file"),
         ("main.rs", f'bail!("it failed:\\n{DOCS}/keys.md has the steps")', "no such file"),
         ("deploy/alerts.yaml", f"runbook: See {PAGE}#gone.", "no such heading"),
-        (SUMMARY, "[Use](use/README.md)", f"{PAGE}: add this page to {SUMMARY}"),
-        (SECTION, "", f"{PAGE}: add this page to {SECTION}"),
-        (INDEX, "", f"{SECTION}: add this page to {INDEX}"),
+        (SUMMARY, "[Index](README.md)", f"{PAGE}: add this page to {SUMMARY}"),
+        (INDEX, "", f"{PAGE}: add this page to {INDEX}"),
+        (TABLE, "old.md\tuse/gone.md\n", f"{TABLE}: use/gone.md: there is no such file"),
+        (
+            TABLE,
+            "old.md\tuse/keys.md#gone\n",
+            f"{TABLE}: use/keys.md#gone: there is no such heading",
+        ),
     ],
 )
 def test_a_mistake_is_named(root, file, text, expected):
     write(root, {file: text})
     [mistake] = check_sources.mistakes(root)
     assert expected in mistake
+
+
+def test_only_a_page_that_has_moved_may_be_unlisted(root):
+    write(root, {POINTER: "This page has moved to [Keys](use/keys.md)."})
+    write(root, {TABLE: "rotation.md#how\tuse/keys.md#rotate\n"})
+    assert check_sources.mistakes(root) == [
+        f"{POINTER}: add this page to {listing}" for listing in (SUMMARY, INDEX)
+    ]
+    write(root, {TABLE: "rotation.md\tuse/keys.md#rotate\n"})
+    assert check_sources.mistakes(root) == []
+
+
+@pytest.mark.parametrize(
+    ("row", "old", "new"),
+    [
+        ("rotation.md\tuse/keys.md#rotate", "/rotation.html", "use/keys.html#rotate"),
+        ("use/README.md\tREADME.md", "/use/index.html", "../index.html"),
+        ("use/keys.md#old\tuse/keys.md#rotate", "/use/keys.html#old", "keys.html#rotate"),
+        ("internals/plan.md\t../plan.md", "/internals/plan.html", "../repository/plan.html"),
+    ],
+)
+def test_an_old_address_gets_a_redirect(root, tmp_path, row, old, new):
+    write(root, {TABLE: f"{row}\n", "plan.md": "# Plan"})
+    book = Book(root, tmp_path / "book")
+    book.write()
+    assert tomllib.loads(book.redirects())["output"]["html"]["redirect"] == {old: new}
+    target = (book.folder / old.removeprefix("/")).parent / new.partition("#")[0]
+    assert target.resolve().with_suffix(".md").exists()
 
 
 def test_links_that_leave_the_manual_get_pages(root, tmp_path):

@@ -26,10 +26,7 @@ def always_runs(path, name):
 
 def test_each_promise_names_only_tests_that_always_run():
     section = (
-        (ROOT / "docs/internals/testing.md")
-        .read_text()
-        .split("## The promises")[1]
-        .split("\n## ")[0]
+        (ROOT / "contributing/testing.md").read_text().split("## The promises")[1].split("\n## ")[0]
     )
     assert rows(section)
     for row in rows(section):
@@ -40,7 +37,7 @@ def test_each_promise_names_only_tests_that_always_run():
 def test_each_threat_names_a_test_that_always_runs():
     threats = [
         row
-        for row in rows((ROOT / "docs/internals/threat-model.md").read_text())
+        for row in rows((ROOT / "docs/guarantees/threat-model.md").read_text())
         if "`tests/" in row
     ]
     assert threats

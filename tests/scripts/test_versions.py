@@ -36,7 +36,7 @@ ASCENDING = [
         ("testcontainers/java/pom.xml", POM, MAVEN),
         ("examples/testcontainers/java/pom.xml", POM, MAVEN),
         ("tests/deploy/testcontainers/java/pom.xml", POM, MAVEN),
-        ("docs/use/testcontainers.md", r"keystead-testcontainers:([^`]*)", MAVEN),
+        ("docs/use/test-suites.md", r"keystead-testcontainers:([^`]*)", MAVEN),
     ],
 )
 def test_a_file_names_the_version_of_the_program(file, pattern, expected):

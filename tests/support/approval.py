@@ -28,7 +28,7 @@ ROWS = table("Approved requests")
 
 def algorithms():
     """Spec, usage, algorithm and inputs, from the table that is generated from the program."""
-    page = (ROOT / "docs/internals/cryptography.md").read_text()
+    page = (ROOT / "docs/guarantees/cryptography.md").read_text()
     rows = re.findall(r"^\| `([A-Z]\w+)` \| `([A-Z_]+)` \| (.* → .*) \|$", page, re.M)
     assert len(rows) > 20
     entry = re.compile(r"`(\w+)`: (.*?) →")

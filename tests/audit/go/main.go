@@ -1,4 +1,4 @@
-// A verifier of Keystead's audit trail. It follows docs/audit/audit-formats.md, and leaves all signatures
+// A verifier of Keystead's audit trail. It follows docs/audit/audit-verification.md, and leaves all signatures
 // and hashes to Go's sumdb packages.
 //
 //	verifier trees KEY_FILE CHECKPOINTS_FILE DIRECTORY    prints the origin and size of each tree

@@ -8,7 +8,7 @@ import dataclasses
 import re
 
 from clients.recipes.shell import WAIT_SECONDS, wait_until
-from support.pages import CLIENT_PAGES, PART, ROOT, SHELL, shown
+from support.pages import CLIENT_PAGES, PART, SHELL, recipe_text, shown
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,7 +23,7 @@ def sections():
     """The blocks under each heading that has some."""
     found = {}
     for page in CLIENT_PAGES:
-        text, end = (ROOT / page).read_text(), 0
+        text, end = recipe_text(page), 0
         for part in PART.finditer(text):
             if part[2]:
                 heading = part[2]

@@ -5,9 +5,9 @@ import re
 import pytest
 from clients.recipes import test_recipes
 from clients.recipes.recipes import prints, sections
-from support.pages import CLIENT_PAGES, ROOT
+from support.pages import CLIENT_PAGES, ROOT, page_text, recipe_text
 
-TEXT = "".join((ROOT / page).read_text() for page in CLIENT_PAGES)
+TEXT = "".join(map(recipe_text, CLIENT_PAGES))
 PINS = (
     "clients/recipes/conda-large.txt",
     "clients/recipes/conda-small.txt",
@@ -29,12 +29,13 @@ def test_every_block_is_found():
     assert TEXT.count("```") == 2 * sum(map(len, sections().values()))
 
 
-def test_the_tables_name_pinned_versions():
+def test_the_table_names_pinned_versions():
     pinned = set(VERSION.findall("".join((ROOT / "tests" / name).read_text() for name in PINS)))
-    rows = dict(re.findall(r"^\| \[(.+?)\](.+)", TEXT, re.MULTILINE))
+    row = r"^\| \[(.+?)\]\(\.\./use/(?:clients|libraries)\.md#\S+\) \|([^|]*)"
+    rows = dict(re.findall(row, page_text("docs/reference/tested.md"), re.MULTILINE))
     assert rows.keys() | {"Set up"} == sections().keys()
-    for heading, row in rows.items():
-        assert set() < set(VERSION.findall(row)) <= pinned, heading
+    for heading, tested_with in rows.items():
+        assert set() < set(VERSION.findall(tested_with)) <= pinned, heading
 
 
 @pytest.mark.parametrize(

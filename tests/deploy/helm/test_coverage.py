@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from support.pages import KUBERNETES_PAGES, blocks
+from support.pages import kubernetes_headings
 
 
 def test_every_command_runs():
@@ -13,4 +13,4 @@ def test_every_command_runs():
             if isinstance(node, ast.Call) and ast.unparse(node.func) == "pytest.mark.runs":
                 page, *headings = (argument.value for argument in node.args)
                 run |= {(page, heading) for heading in headings}
-    assert run == {(page, heading) for page in KUBERNETES_PAGES for heading in blocks(page)}
+    assert run == kubernetes_headings()

@@ -52,7 +52,7 @@ def set_up(machine, form, seeds):
         machine.install("tar.gz", "/old")
         machine.run(f"ln -sf {VENV}/bin/keystead /usr/local/bin/")
     if form in ("tar.gz", "whl"):
-        machine.run(*SERVICE["From the archive"])
+        machine.run(*SERVICE["Set up the service from the tar file"])
     text = as_released(machine.run(f"cat {CONFIGURATION}")).replace("# peers", "peers")
     text += f'[cluster]\nadvertise = "{machine.address}:9471"\nseeds = {seeds}\n'
     machine.write(CONFIGURATION, text + 'join_secret = "/etc/keystead/join.secret"\n')

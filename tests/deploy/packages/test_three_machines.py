@@ -11,8 +11,9 @@ import urllib.request
 import pytest
 from manual.machine import eventually, typed
 from manual.prepared_site import (
-    KIT,
+    CERTIFICATES,
     LOST_SITE,
+    MEMBERS,
     NODES,
     PASSPHRASE,
     PRODUCTION,
@@ -73,7 +74,7 @@ def create_bucket(url, ca_file):
 @pytest.fixture
 def site(tmp_path):
     address = bash("ip -4 -brief address show docker0").split()[2].split("/")[0]
-    [make_ca] = blocks("docs/operate/certificates.md")["Create a CA"]
+    [make_ca] = blocks(CERTIFICATES)["Create a CA"]
     bash(make_ca.replace("DNS:kms-0.example", f"DNS:s3.example,IP:{address}"), cwd=tmp_path)
     options = f"-H {address} -p 443 --ssl-cert tls.crt --ssl-key tls.key".split()
     store = subprocess.Popen(
@@ -104,14 +105,14 @@ def test_from_packages_to_production_and_back_from_a_lost_site(site):
 
     process = "systemctl show --property=MainPID keystead"
     before = site.run("kms-0", process)
-    site.follow(KIT, "Renew the certificates")
+    site.follow(CERTIFICATES, "Renew the certificates")
     site.machines["kms-0"].until("journalctl --unit=keystead | grep 'TLS certificate replaced'")
     assert site.run("kms-0", process) == before
 
     site.replace("kms-2", "kms-3")
     assert "the cluster exists already" in site.refusal_to_create("kms-2")
-    site.follow(KIT, "Replace a machine")
-    site.follow(KIT, "Add a machine")
+    site.follow(MEMBERS, "Replace a machine")
+    site.follow(MEMBERS, "Add a machine")
     assert len(site.voters()) == 4
 
     site.await_archive()

@@ -1,11 +1,11 @@
-"""docs/operate/tpm.md with a running systemd and a software TPM."""
+"""The TPM's part of docs/operate/seals.md, with a running systemd and a software TPM."""
 
 import re
 
 from support.containers import Machine
 from support.pages import blocks
 
-PAGE = blocks("docs/operate/tpm.md")
+PAGE = blocks("docs/operate/seals.md", section="Protect the seal file with a TPM")
 PASSPHRASE = "open sesame, please\n"
 TPM = "swtpm:path=/var/tpm/socket"
 # systemd shares its mounts only outside a container, and cannot pass credentials otherwise.
@@ -37,7 +37,7 @@ def test_the_tpm_opens_the_node_until_a_pcr_changes_and_then_the_second_seal_doe
             machine.await_ready()
             assert machine.run(f"{client}keystead key decrypt <text") == "hi\n"
 
-        [replace] = PAGE["Replace the seal"]
+        [replace] = PAGE["Replace the seal in the TPM"]
 
         def seal_files():
             return set(re.findall(r"file-\w{8}", machine.run("keystead seal status")))

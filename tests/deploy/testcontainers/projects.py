@@ -15,7 +15,7 @@ from support.pages import blocks
 
 HERE = pathlib.Path(__file__).parent
 # Each language has two blocks: the first installs the module, the second runs the example.
-PAGE = blocks("docs/use/testcontainers.md")
+PAGE = blocks("docs/use/test-suites.md")
 RUN_SECONDS = 900
 
 
@@ -53,11 +53,11 @@ def copy(source, target):
 def install_python(work):
     project = copy(HERE / "python", work / "python")
     shell(project, "python3 -m venv ../venv && pip install --no-compile -r requirements.txt")
-    shell(project, PAGE["Python"][0])
+    shell(project, PAGE["Testcontainers for Python"][0])
 
 
 def install_java(work):
-    shell(work / "java", PAGE["Java"][0])
+    shell(work / "java", PAGE["Testcontainers for Java"][0])
     # This project has all dependencies of the example. Maven downloads JUnit's launcher only when
     # it looks for tests, so it looks for a tag that no test has.
     shell(copy(HERE / "java", work / "java-tests"), "mvn --batch-mode test -Dgroups=unused")
@@ -65,7 +65,7 @@ def install_java(work):
 
 def install_node(work):
     project = copy(HERE / "node", work / "node")
-    shell(project, PAGE["Node.js"][0])
+    shell(project, PAGE["Testcontainers for Node.js"][0])
     shell(project, "npm install --save-dev @testcontainers/localstack@11.14.0")
 
 

@@ -35,12 +35,14 @@ def test_localstack_and_the_module_for_java(run_in):
 
 
 def test_the_example_for_java(run_in):
-    assert "Tests run: 3, Failures: 0, Errors: 0, Skipped: 0" in run_in("java", PAGE["Java"][1])
+    assert "Tests run: 3, Failures: 0, Errors: 0, Skipped: 0" in run_in(
+        "java", PAGE["Testcontainers for Java"][1]
+    )
 
 
 def test_python(run_in):
-    assert " 11 passed" in run_in("python", PAGE["Python"][1])
+    assert " 11 passed" in run_in("python", PAGE["Testcontainers for Python"][1])
 
 
 def test_node(run_in):
-    assert " pass 10\n" in run_in("node", PAGE["Node.js"][1])
+    assert " pass 10\n" in run_in("node", PAGE["Testcontainers for Node.js"][1])

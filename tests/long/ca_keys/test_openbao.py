@@ -25,7 +25,11 @@ def issue(site):
 
 
 def test_a_new_ca_survives_a_rotation_and_each_node_and_stops_with_its_key(site, bao, transit):
-    for heading in "Create a key", "Connect a new mount", "Create a root":
+    for heading in (
+        "Create the key of a new CA",
+        "Connect a new mount",
+        "Create the certificate of a new CA",
+    ):
         site.follow(heading)
     issue(site)
     transit.write("keys/issuer/rotate")
@@ -45,7 +49,11 @@ def test_a_moved_ca_issues_and_revokes(site, bao, spec):
     old = bao.write("/old/root/generate/exported", common_name="Old", ttl="100h", **kind)
     (site.folder / "issuer.key").write_text(old["private_key"])
     (site.folder / "issuer.crt").write_text(old["certificate"])
-    for heading in "Or import the key", "Connect a new mount", "Or import the certificate":
+    for heading in (
+        "Or import the key of an existing CA",
+        "Connect a new mount",
+        "Or import the certificate of an existing CA",
+    ):
         site.follow(heading, spec)
     issue(site)
     site.run("bao write pki/revoke certificate=@leaf.crt")

@@ -20,9 +20,9 @@ def step_ca(site):
         ssh-keygen -q -t ed25519 -N '' -f subject
         step ca init --ssh --deployment-type standalone --name Example --provisioner admin \
             --dns 127.0.0.1 --address 127.0.0.1:{port} --password-file password.txt""")
-    site.follow("Move its keys in")
+    site.follow("Import the keys of step-ca")
     site.run("rm secrets/{intermediate,ssh_host,ssh_user}_ca_key")
-    script = f"export STEPPATH=$PWD; {site.block('Start it')}"
+    script = f"export STEPPATH=$PWD; {site.block('Start step-ca')}"
     return lambda: serving(["sh", "-c", script], port, site.folder)
 
 

@@ -40,7 +40,7 @@ osd crush chooseleaf type = 0
 rgw frontends = beast endpoint=127.0.0.1:{gateway}
 rgw crypt require ssl = false
 """
-[RECIPE] = blocks("docs/use/transit-recipes.md", ["ini"])["Ceph"]
+[RECIPE] = blocks("docs/use/transit.md", ["ini"])["Ceph"]
 HAPROXY = """listen keystead
   bind 127.0.0.1:{balancer}
   option redispatch 1

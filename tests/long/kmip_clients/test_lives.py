@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import pathlib
 import re
 
 import pytest
@@ -11,13 +10,14 @@ from long.kmip_clients.real_lives import REAL, Ceph
 from long.kmip_clients.replayed_lives import REPLAYED
 from protocols.kmip.kmip_site import done, key_id
 from support.archive_sites import lose_site, restore
+from support.pages import page_text
 
-PAGE = pathlib.Path(__file__).parents[3] / "docs/use/kmip-recipes.md"
 KINDS = REPLAYED + REPLAYED_KV + REAL + REAL_KV
 
 
 def test_the_manual_says_how_each_client_is_tested():
-    rows = re.findall(r"^\| (.+) \| (KMIP|KV) \| (real|replayed)", PAGE.read_text(), re.MULTILINE)
+    page = page_text("docs/reference/tested.md")
+    rows = re.findall(r"^\| (.+), over (KMIP|KV) \| (real|replayed)", page, re.MULTILINE)
     listed = {(title, protocol): how == "real" for title, protocol, how in rows}
     assert listed == {(kind.title, kind.protocol): kind in REAL + REAL_KV for kind in KINDS}
 

@@ -14,7 +14,7 @@ from support.people import new_user
 from support.policies import allow
 from support.vault_api import free_port, serving
 
-RECIPES = blocks("docs/use/kmip-recipes.md", ["ini", "hcl", "python"])
+RECIPES = blocks("docs/use/kmip.md", ["ini", "hcl", "python"])
 RANDOM = Algorithm.AEAD_AES_256_CBC_HMAC_SHA_512_Random
 
 
@@ -44,7 +44,7 @@ def test_mongodb_encrypts_fields_through_the_aws_api(balanced, tmp_path, monkeyp
     key, secret = new_user(balanced.node, allow(["kms:Encrypt", "kms:Decrypt"])).access_key
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", secret)
-    program = recipe("Through the AWS API", balanced, None).replace("eu-central-1", REGION)
+    program = recipe("MongoDB through the AWS API", balanced, None).replace("eu-central-1", REGION)
     program = program.replace("localhost", "127.0.0.1")
     with mongodb(tmp_path) as mongo:
 

@@ -1,4 +1,4 @@
-"""Takes a prepared cluster through years of seeded faults; see docs/internals/testing.md."""
+"""Takes a prepared cluster through years of seeded faults; see contributing/testing.md."""
 
 import argparse
 import pathlib

@@ -31,7 +31,7 @@ def test_jsign_signs_until_its_key_is_disabled(node, tmp_path):
         command = ["bash", "-euo", "pipefail", "-c", JSIGN + script]
         return subprocess.run(command, cwd=tmp_path, env=shell, capture_output=True, text=True)
 
-    create, sign = blocks("docs/use/transit-recipes.md")["jsign"]
+    create, sign = blocks("docs/use/transit.md")["jsign"]
     output(run(create + CERTIFICATE))
     shutil.copy(PROGRAM, tmp_path / "setup.exe")
     token = lasting_token(

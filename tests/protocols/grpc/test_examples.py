@@ -1,4 +1,4 @@
-"""The examples for gRPC clients, from an empty folder and by the commands of docs/use/grpc.md."""
+"""The examples for gRPC clients, from an empty folder and as docs/use/libraries.md#grpc says."""
 
 import json
 import os
@@ -106,7 +106,7 @@ def prepare(shell, tmp_path, language):
 @pytest.mark.parametrize("language", TOOLS)
 def test_an_example(shell, tmp_path, language):
     prepare(shell, tmp_path, language)
-    [commands] = blocks("docs/use/grpc.md")[language]
+    [commands] = blocks("docs/use/libraries.md")[f"gRPC in {language}"]
     assert "hello" in shell(commands).splitlines()
 
 
@@ -138,7 +138,7 @@ def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
 def test_a_program_with_options_of_its_own(shell, tmp_path, language):
     """Both programs refuse two options with one number."""
     prepare(shell, tmp_path, language)
-    [commands] = blocks("docs/use/grpc.md")[language]
+    [commands] = blocks("docs/use/libraries.md")[f"gRPC in {language}"]
     (shell.folder / "own").mkdir()
     (shell.folder / "own/own.proto").write_text(OWN_OPTIONS)
     protoc = "protoc -I . --go_out=. --go_opt=paths=source_relative own/own.proto"

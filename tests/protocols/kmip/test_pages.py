@@ -1,4 +1,4 @@
-"""The commands of docs/use/kmip.md and docs/use/stored-keys.md."""
+"""The commands of docs/use/kmip.md."""
 
 import os
 import pathlib
@@ -11,6 +11,8 @@ from protocols.kmip.kmip_site import Client, pykmip_server, site
 from support.node import ACCOUNT, binary
 from support.pages import blocks
 from support.vault_api import enable_kv, openbao
+
+PAGE = "docs/use/kmip.md"
 
 
 def test_the_commands_of_the_manual(tmp_path):
@@ -27,7 +29,7 @@ def test_the_commands_of_the_manual(tmp_path):
             assert done.returncode == 0, done.stderr
             return done.stdout
 
-        kmip = blocks("docs/use/kmip.md")
+        kmip = blocks(PAGE)
         assert "CN=ceph" in run(*kmip["Enrol a client"], *kmip["Renew or remove a certificate"])
         client = Client("ceph", tmp_path / "kmip-ceph-replaced")
         shutil.copytree(client.folder, tmp_path / "old")
@@ -35,14 +37,15 @@ def test_the_commands_of_the_manual(tmp_path):
             moved = old.create(enums.CryptographicAlgorithm.AES, 256)
             [move] = kmip["Move in from another server"]
             run(move.replace("old.example:5696", f"localhost:{port}"))
-        [create] = blocks("docs/use/kmip-recipes.md", ["python"])["Create a key"]
+        [create] = blocks(PAGE, ["python"])["Create a key"]
         create = create.replace('"keystead.example", 5696', f'"localhost", {node.kmip_port}')
         program = [sys.executable, "-c", create.replace("/etc/kmip", str(client.folder))]
         created = subprocess.check_output(program, text=True).strip()
         with client.connect(node) as wire:
             assert wire.locate() == [created, moved]
 
-        sections = blocks("docs/use/stored-keys.md")
+        sections = blocks(PAGE, section="Give a database a KV mount")
+        sections |= blocks(PAGE, section="Manage stored keys")
         [move] = sections.pop("Move a mount from Vault or OpenBao")
         texts = (text for texts in sections.values() for text in texts)
         printed = run(*(text.replace("111122223333", ACCOUNT) for text in texts))

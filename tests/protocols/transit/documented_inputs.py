@@ -144,7 +144,7 @@ HEADERS: Values = {
 
 # The patterns below match the start of "REQUEST PLACE NAME=VALUE".
 
-# These may be without effect. docs/reference/transit-inputs.md has the same list.
+# These may be without effect. docs/reference/transit-differences.md#ignored-inputs covers them.
 HARMLESS = {
     r".* (\w*padding_scheme|iv|parameter_set|hybrid_\w+|mac_length)=": "for types that are refused",
     r"(create|read) \w+ context=": "for derived signing keys, which are refused",

@@ -11,7 +11,7 @@ from support.policies import allow
 from support.tools import tool
 from support.vault_api import Vault, free_port, serving
 
-PAGE = "docs/use/transit-recipes.md"
+PAGE = "docs/use/transit.md"
 
 
 def recipe(heading, language, replacements):
