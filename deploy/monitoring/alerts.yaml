@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs but serves no requests."
           runbook: >-
-            `keystead status` and /readyz name the reason: no quorum, or a node that has not joined or was removed.
+            `keystead node status` and /readyz name the reason: no quorum, or a node that has not joined or was removed.
             A restart mends none of these. If it has lost its state, run `keystead recover`.
             See docs/recover/node-down.md.
 
@@ -236,7 +236,7 @@ groups:
         annotations:
           summary: Several members advertise the same address.
           runbook: >-
-            `keystead status` names them. Give each node its own `cluster.advertise`, and restart one node at a
+            `keystead node status` names them. Give each node its own `cluster.advertise`, and restart one node at a
             time. See docs/recover/node-down.md#members-share-an-address.
 
       - alert: KeysteadOtherIncarnation
@@ -247,7 +247,7 @@ groups:
           summary: Nodes from before and after a recovery or a restore run side by side.
           runbook: >-
             Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
-            `keystead status` names the timelines.
+            `keystead node status` names the timelines.
             See docs/recover/lost-data.md#if-there-are-two-clusters.
 
       - alert: KeysteadClockLeapt
@@ -297,7 +297,7 @@ groups:
         annotations:
           summary: Imported key material in {{ $labels.region }} expires in less than a week.
           runbook: >-
-            The key then stops working. `keystead report` lists the keys under "Expires soon". Import the same
+            The key then stops working. `keystead cluster report` lists the keys under "Expires soon". Import the same
             material again with `keystead key import`, with a later expiry or none.
             See docs/use/keys.md#import-key-material.
 
@@ -424,7 +424,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not create, test or copy a backup."
           runbook: >-
-            `keystead backup schedule` shows the last error of the backup and of each storage location. The node
+            `keystead backup status` shows the last error of the backup and of each storage location. The node
             retries within ten minutes.
             See docs/recover/archive-failing.md.
 
@@ -434,7 +434,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not remove an old backup."
           runbook: >-
-            New backups are not affected, but old ones keep deleted key material. `keystead backup schedule` shows
+            New backups are not affected, but old ones keep deleted key material. `keystead backup status` shows
             the storage location and the error as `RemovalFailure`. Allow the removal, or remove old backups yourself.
             See docs/recover/archive-failing.md.
 
@@ -448,7 +448,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no recent backup that passed its test restore."
           runbook: >-
-            Run `keystead backup create` now. Then fix the error that `keystead backup schedule` shows; the test
+            Run `keystead backup create` now. Then fix the error that `keystead backup status` shows; the test
             restore needs free space and an automatic seal.
             See docs/recover/archive-failing.md.
 
@@ -459,7 +459,7 @@ groups:
         annotations:
           summary: "{{ $labels.place }} has no recent backup of {{ $labels.instance }}."
           runbook: >-
-            `keystead backup schedule` shows the error. Check that the bucket or directory exists, and that the
+            `keystead backup status` shows the error. Check that the bucket or directory exists, and that the
             node's credentials are valid.
             See docs/recover/archive-failing.md.
 
@@ -470,7 +470,7 @@ groups:
         annotations:
           summary: "{{ $labels.place }} lacks changes that {{ $labels.instance }} has: they would be lost with the site."
           runbook: >-
-            `keystead backup schedule` shows the error, and what is at stake. Check that the bucket or directory exists
+            `keystead backup status` shows the error, and what is at stake. Check that the bucket or directory exists
             and has space, and that the node's credentials are valid. The archive then catches up.
             See docs/recover/archive-failing.md.
 
@@ -481,7 +481,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a fault with the archive in {{ $labels.place }}."
           runbook: >-
-            `keystead backup schedule` shows the errors, and `keystead backup verify` with that storage location names damaged
+            `keystead backup status` shows the errors, and `keystead backup verify` with that storage location names damaged
             files. With `backup.archive_before_use`, no key can be created or rotated while the archive cannot be written.
             See docs/recover/archive-failing.md.
 
@@ -491,7 +491,7 @@ groups:
         annotations:
           summary: "{{ $labels.place }} has another history of the cluster of {{ $labels.instance }}."
           runbook: >-
-            A clone, a restored copy, a former site or a successor may serve, with other keys and rights; `keystead backup schedule`
+            A clone, a restored copy, a former site or a successor may serve, with other keys and rights; `keystead backup status`
             says which. Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
             See docs/recover/lost-data.md#if-there-are-two-clusters.
 

@@ -168,13 +168,17 @@ class Crate:
         return found
 
 
-def circles(crate: Crate) -> Iterator[tuple[Path, list[Path]]]:
+def circles(crate: Crate, topics: set[str]) -> Iterator[tuple[Path, list[Path]]]:
     """The modules that use each other in a circle, with the folder in which they stand.
 
     What a folder holds counts as one with it, seen from outside. Its own file (`mod.rs`) and what
-    is in it may use each other.
+    is in it may use each other. The modules in a folder of `topics` count as if they stood beside it.
     """
-    uses = crate.uses()
+
+    def lifted(path: Path) -> Path:
+        return ("::".join(path[:2]), *path[2:]) if len(path) > 1 and path[0] in topics else path
+
+    uses = {lifted(path): set(map(lifted, used)) for path, used in crate.uses().items()}
     for folder in sorted({path[:depth] for path in uses for depth in range(len(path))}):
         below = len(folder) + 1
         graph: dict[Path, set[Path]] = {}

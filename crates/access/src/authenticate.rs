@@ -314,7 +314,7 @@ fn verify_session_token(
         }
         None if region.settings.security.require_token_proof => {
             Err(AuthenticationError::unrecognised_client(
-                "The session token needs the proof of its secret access key. `keystead token` prints a \
+                "The session token needs the proof of its secret access key. `keystead credentials token` prints a \
              token with its proof.",
             ))
         }

@@ -1,10 +1,9 @@
 //! The caller of a batch. Its items have the same credentials and time of arrival, so on one View
 //! they have the same caller.
 
-use std::sync::{Mutex, PoisonError};
-
 use keystead_api::Error;
 use keystead_state::View;
+use parking_lot::Mutex;
 
 use crate::caller::Caller;
 
@@ -18,7 +17,7 @@ impl BatchCaller {
         view: &View,
         authenticate: impl FnOnce() -> Result<Caller, Error>,
     ) -> Result<Caller, Error> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         match &*known {
             Some((index, caller)) if *index == view.applied_index() => Ok(caller.clone()),
             _ => Ok(known.insert((view.applied_index(), authenticate()?)).1.clone()),

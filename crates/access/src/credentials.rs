@@ -2,12 +2,11 @@
 
 use keystead_api::query::Fault;
 use keystead_api::{Error, ErrorCode};
+use keystead_crypto::bearer_token;
 use keystead_net::client_certificate::CertIdentity;
 use keystead_sigv4::{ReceivedRequest, Rejection};
 use keystead_types::{AccountId, KeyId};
 use zeroize::Zeroizing;
-
-use crate::token_proof;
 
 /// The gRPC metadata key that names the role to assume with an OIDC token.
 pub const ROLE_ARN_METADATA: &str = "keystead-role-arn";
@@ -64,7 +63,7 @@ impl Credentials {
         if token.contains('.') {
             return Self::OidcToken { token: secret(token), role_arn: role_arn.map(str::to_owned) };
         }
-        let (token, own_proof) = token_proof::split(token);
+        let (token, own_proof) = bearer_token::split_session(token);
         Self::SessionToken { token: secret(token), proof: own_proof.or(proof).map(secret) }
     }
 }

@@ -1,7 +1,7 @@
 //! Grant tokens, which CreateGrant returns along with the grant id.
 //!
 //! A token is a key id and a grant id, encrypted against forgery and encoded in base64url (purpose
-//! "token" in `docs/internals/cryptography.md`). It only names a grant: it is not secret and gives
+//! "token" in `docs/guarantees/cryptography.md`). It only names a grant: it is not secret and gives
 //! no access. No token is needed to use a new grant, because grants take effect at once on every
 //! node.
 

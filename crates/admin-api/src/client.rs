@@ -42,14 +42,14 @@ pub enum AdminClientError {
     #[error(
         "cannot connect to the node at {path} ({cause}); check that a node is running with this \
         data directory; while it waits to join a cluster, only its log says why. For a node on \
-        another machine, set KEYSTEAD_PROFILE, or pass --address, --ca, --cert and --key"
+        another machine, set KEYSTEAD_PROFILE, or pass --address, --ca, --tls-certificate and --tls-key"
     )]
     NoNode { path: PathBuf, cause: io::Error },
     /// Nothing names a node, as on an operator's laptop.
     #[error(
         "this is a command for operators, and no node was found on this machine. It does not use AWS \
         credentials or endpoints. Run it on a node, name a local node with --config or --data-dir, \
-        or reach a remote node with KEYSTEAD_PROFILE or with --address, --ca, --cert and --key"
+        or reach a remote node with KEYSTEAD_PROFILE or with --address, --ca, --tls-certificate and --tls-key"
     )]
     NotOnNode,
     /// The socket belongs to another user.

@@ -1,4 +1,4 @@
-//! Finds who may use a key, over all possible requests. See `docs/access/access-analysis.md`.
+//! Finds who may use a key, over all possible requests. See `docs/access/console.md#how-to-read-who-may-use-a-key`.
 //!
 //! Policies, grants and condition keys come from the code that authorises real requests. They become
 //! a formula for each [`Actor`] and action. A solver looks for a request that satisfies the formula,

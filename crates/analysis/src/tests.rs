@@ -1,4 +1,4 @@
-//! Checks what `docs/access/access-analysis.md` promises about a change of a key policy.
+//! Checks what `docs/access/console.md#how-to-read-who-may-use-a-key` promises about a change of a key policy.
 
 use keystead_policy::Action;
 use keystead_policy::actions::Keys;

@@ -157,6 +157,13 @@ fn render_operations(code: &mut String, operations: &[Operation]) {
         ));
     }
     code.push_str("];\n");
+    for Operation { name, input, output } in operations {
+        let (input, output) = (rust_name(input), rust_name(output));
+        code.push_str(&format!(
+            "\nimpl crate::Request for {input} {{\n    const OPERATION: &'static str = {name:?};\n    \
+             type Response = {output};\n}}\n"
+        ));
+    }
 }
 
 /// The distinct patterns of all members.

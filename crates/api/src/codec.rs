@@ -61,6 +61,19 @@ pub fn decode_adjusted<M: Message>(
     violations.finish().map(|()| message)
 }
 
+/// Reads a response for a client. It checks only the types, because AWS or a later release may
+/// answer with more than this release's constraints allow. An unknown value of an enumeration reads
+/// as `Unspecified`.
+pub fn decode_response<M: Message>(json: &serde_json::Value) -> Result<M, Error> {
+    if json.is_null() {
+        return Ok(M::default());
+    }
+    let mut violations = Violations::new(Wire::AwsJson);
+    read_object(json, &mut violations).map_err(|_| {
+        Error::new(ErrorCode::SerializationException, violations.into_decode_message())
+    })
+}
+
 /// Validates a message that was built in memory, as if it had arrived as protobuf.
 pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
     let mut violations = Violations::new(Wire::Proto);

@@ -9,6 +9,7 @@
 pub mod cbor;
 mod codec;
 mod error;
+mod exact_json;
 pub mod json_text;
 pub mod messages;
 pub mod query;
@@ -20,8 +21,9 @@ mod xml;
 
 use std::fmt::Debug;
 
-pub use codec::{MAX_REQUEST_KIB, decode, decode_adjusted, encode, validate};
+pub use codec::{MAX_REQUEST_KIB, decode, decode_adjusted, decode_response, encode, validate};
 pub use error::{Error, ErrorCode};
+pub use exact_json::ExactJson;
 pub use prost_types::Timestamp;
 pub use shape::{MemberShape, MessageShape, OperationShape};
 pub use violations::Violations;
@@ -63,6 +65,12 @@ pub trait Message:
 {
     /// The name in the protos, such as `EncryptRequest`.
     const NAME: &'static str;
+}
+
+/// The input of an operation, as a client sends it.
+pub trait Request: Message {
+    const OPERATION: &'static str;
+    type Response: Message;
 }
 
 /// Every operation of AWS KMS, with its messages, sorted by name.

@@ -313,7 +313,7 @@ impl Trace {
         self.notes.extend(text(REPLICA_REGION).map(|region| {
             format!(
                 "They replicated a key to {region}. This trace does not cover that Region, where the \
-                 replica has its own policy. Check it there with `keystead who-can`."
+                 replica has its own policy. Check it there with `keystead access who-can`."
             )
         }));
         if LASTING_RESULTS.contains(&operation.as_str()) {

@@ -1,17 +1,12 @@
-//! Small helpers for files and locks.
+//! Small helpers for files.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use keystead_atomic_file::Draft;
 use rustix::io::Errno;
-
-/// Locks a mutex. Poisoning is harmless: a panic leaves at worst what a crash leaves.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
@@ -28,26 +23,10 @@ pub(crate) fn replace<T>(
     path: &Path,
     write: impl FnOnce(&mut File) -> io::Result<T>,
 ) -> io::Result<T> {
-    let draft = path.with_added_extension("draft");
-    let written = private_file().create(true).truncate(true).open(&draft).and_then(|mut file| {
-        let result = write(&mut file)?;
-        file.sync_data()?;
-        fs::rename(&draft, path)?;
-        Ok(result)
-    });
-    if written.is_err() {
-        remove(&draft)?;
-    }
-    sync_parent(path)?;
-    written
-}
-
-pub fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
-    replace(path, |file| file.write_all(contents))
-}
-
-pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    let mut draft = Draft::named(path, path.with_added_extension("draft"))?;
+    let result = write(draft.file())?;
+    draft.place()?;
+    Ok(result)
 }
 
 /// Removes a file if it exists.

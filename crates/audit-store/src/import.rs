@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::blocks::read_blocks;
 use crate::change_id::ChangeId;
-use crate::files::{self, unless_missing};
+use crate::files::unless_missing;
 use crate::log::Log;
 use crate::note::{Signer, Verifier};
 use crate::record::{event_id_of, is_of_earlier_release, split_lines};
@@ -60,7 +60,7 @@ impl Plan {
     }
 
     fn save(&self, store_dir: &Path) -> io::Result<()> {
-        files::replace_file(&store_dir.join(PLAN_FILE), &serde_json::to_vec(self)?)
+        keystead_atomic_file::replace(&store_dir.join(PLAN_FILE), &serde_json::to_vec(self)?)
     }
 
     /// The log stores the offset in the file as its last change.

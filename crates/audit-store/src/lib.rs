@@ -6,7 +6,7 @@
 //!   └───► Store (inherited from a former member)
 //! ```
 //!
-//! `docs/audit/audit-formats.md` specifies the files.
+//! `docs/audit/audit-verification.md#formats-of-the-trail` specifies the files.
 #![forbid(unsafe_code)]
 
 mod alignment;
@@ -44,7 +44,6 @@ pub use blocks::Span;
 pub use change_id::ChangeId;
 pub use coverage::{AnchoredTree, FILES_MISSING, HeldTree, Holdings, Missing};
 pub use extent::{Extent, ExtentKind};
-pub use files::replace_file;
 pub use gap::{Acknowledgement, Gap};
 pub use invisible::escape_invisible;
 pub use lines::LineSource;

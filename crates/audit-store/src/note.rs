@@ -14,7 +14,8 @@ use keystead_types::{KeySpec, MessageType, SigningAlgorithm, lower_hex};
 use crate::blocks::Span;
 use crate::merkle::{Hash, Tree};
 
-const NO_VERIFIER_KEY: &str = "expected the verifier key that `keystead audit key` prints";
+const NO_VERIFIER_KEY: &str =
+    "expected the verifier key that `keystead audit verifier-keys` prints";
 const ED25519_SIGNATURE_TYPE: u8 = 1;
 /// What precedes the 32 bytes of an Ed25519 key in its SubjectPublicKeyInfo (RFC 8410).
 const ED25519_DER_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";

@@ -6,11 +6,12 @@ use std::io::{self, Write};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
+
 use crate::blocks::{Block, BlockTable, Span};
-use crate::files::{self, lock, unless_missing};
+use crate::files::{self, unless_missing};
 use crate::index::{Index, IndexBuilder, IndexFormat};
 use crate::journal::{Header, Journal};
 use crate::merkle::Tree;
@@ -234,7 +235,7 @@ impl Segment {
     }
 
     pub fn contents(&self) -> MutexGuard<'_, Contents> {
-        lock(&self.contents)
+        self.contents.lock()
     }
 
     /// Returns the blocks that may have a record that meets all conditions.
@@ -271,9 +272,9 @@ impl Segment {
         // A damaged journal stays as it is, for `verify` to report.
         let journal = Journal::read(&self.files.journal()).ok();
         if let Some(journal) = &journal {
-            files::replace_file(&self.files.journal(), &journal.to_packed_file()?)?;
+            keystead_atomic_file::replace(&self.files.journal(), &journal.to_packed_file()?)?;
         }
-        files::replace_file(&self.files.index(), &index.finish(journal.as_ref())?)?;
+        keystead_atomic_file::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
         self.contents().plain = None;
         files::remove(&self.files.plain())?;
         self.measure();
@@ -291,7 +292,7 @@ impl Segment {
             index.add(&lines?, frame);
         }
         let journal = Journal::read(&self.files.journal()).ok();
-        files::replace_file(&self.files.index(), &index.finish(journal.as_ref())?)?;
+        keystead_atomic_file::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
         self.contents().span = Index::open(&self.files.index())?.summary.span;
         Ok(())
     }

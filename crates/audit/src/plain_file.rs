@@ -5,10 +5,11 @@ use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use keystead_audit_store::{ChangeId, is_of_earlier_release, last_change};
 use keystead_types::UnixMillis;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::io_error::at;
 
@@ -62,8 +63,7 @@ impl PlainFile {
     }
 
     fn lock(&self) -> MutexGuard<'_, OpenFile> {
-        // Poisoning is harmless: a panic leaves at worst an incomplete line, as a crash does.
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 
     /// Appends lines. Opens the path again first if the file was moved, replaced or removed.
@@ -99,7 +99,7 @@ impl PlainFile {
 
     /// Returns the directory of the file, unless that is a pipe or a device.
     pub fn dir(&self) -> Option<&Path> {
-        self.current.try_lock().map_or(true, |open| open.is_regular).then(|| self.parent())
+        self.current.try_lock().is_none_or(|open| open.is_regular).then(|| self.parent())
     }
 
     pub fn is_unbounded(&self) -> bool {

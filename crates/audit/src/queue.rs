@@ -1,12 +1,13 @@
 //! Hands records from requests to the writer, in batches.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_audit_store::Leaf;
 use keystead_state::View;
 use keystead_types::NodeId;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::SetOnce;
 
 /// A request fails if its record is not written within this time.
@@ -69,7 +70,7 @@ impl Drop for Wakeup<'_> {
 
 impl Queue {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Adds to the next batch. Returns its result, and whether the writer must be woken.
@@ -118,8 +119,7 @@ impl Queue {
         leaves.shrink_to(MAX_SPARE_BYTES / size_of::<Leaf>());
         let mut state = self.lock();
         state.writing_since = None;
-        let waited = self.has_work.wait_timeout_while(state, timeout, |state| !state.has_work);
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        self.has_work.wait_while_for(&mut state, |state| !state.has_work, timeout);
         (state.has_work, state.writing_since) = (false, Some(Instant::now()));
         std::mem::replace(&mut state.batch, Batch { lines, leaves, ..Batch::default() })
     }

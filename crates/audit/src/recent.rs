@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use keystead_audit_store::split_lines;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::sink::Sink;
 
@@ -53,7 +54,7 @@ impl RecentEvents {
     }
 
     fn lock(&self) -> MutexGuard<'_, RecentLines> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// How long a request waits for a reader of standard error.
 const STDERR_TIMEOUT: Duration = Duration::from_millis(200);
@@ -42,7 +43,7 @@ impl LossyStderr {
 
 impl Sink for LossyStderr {
     fn append(&self, lines: &[u8]) -> io::Result<()> {
-        let mut handover = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handover = self.0.lock();
         if !handover.is_blocked || handover.written.try_recv().is_ok() {
             handover.lines.send(lines.to_vec()).map_err(io::Error::other)?;
             handover.is_blocked = handover.written.recv_timeout(STDERR_TIMEOUT).is_err();

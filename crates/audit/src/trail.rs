@@ -2,14 +2,15 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use keystead_audit_store::{Leaf, Retention, Store};
 use keystead_state::View;
 use keystead_state::proto::ChangeRecord;
 use keystead_types::{NodeId, Region, UnixMillis};
+use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::change::{change_id, changes_after};
@@ -212,7 +213,7 @@ impl AuditTrail {
 
     /// Checks that an operator's change can be recorded, if only in the reserve.
     pub async fn check_for_operator(&self) -> Result<(), NotRecorded> {
-        let reserve = self.shared.reserve.as_ref().and_then(|reserve| reserve.try_lock().ok());
+        let reserve = self.shared.reserve.as_ref().and_then(|reserve| reserve.try_lock());
         if reserve.map(|reserve| reserve.has_room_for_change()) == Some(true) {
             return Ok(());
         }

@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver, SyncSender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use keystead_audit_store::{ChangeId, Leaf, LogName, Record};
 use keystead_types::{Region, UnixMillis};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::change::{change_id, change_line, changes_after};
 use crate::outputs::Outputs;
@@ -40,7 +41,7 @@ pub(crate) struct Shared {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 impl Shared {

@@ -35,7 +35,7 @@ pub enum UnfinishedChange {
 }
 
 /// Adds [`UnfinishedChange`] to the error of a change that may have been made.
-pub(crate) fn mark_unfinished(operation: &'static str, error: anyhow::Error) -> anyhow::Error {
+pub fn mark_unfinished(operation: &'static str, error: anyhow::Error) -> anyhow::Error {
     match outcome_of(&error) {
         ChangeOutcome::Done => error.context(UnfinishedChange::Done(operation)),
         ChangeOutcome::Unknown => error.context(UnfinishedChange::Unknown(operation)),

@@ -2,13 +2,13 @@
 //!
 //! This check guards against mistakes. It does not authenticate the server; TLS does that.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use http::{Request, StatusCode, Uri};
 use http_body_util::Full;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::client::{Client, json_headers};
@@ -32,7 +32,7 @@ pub struct Unconfirmed;
 pub(crate) struct OtherService(Uri);
 
 pub(crate) async fn confirm(endpoint: &Uri) -> Result<()> {
-    let confirmed = || CONFIRMED.lock().unwrap_or_else(PoisonError::into_inner);
+    let confirmed = || CONFIRMED.lock();
     if confirmed().contains(endpoint) {
         return Ok(());
     }

@@ -1,11 +1,11 @@
 //! Sends a call to the next machine of the profile if one cannot serve it.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, anyhow};
 use http::Uri;
 use keystead_net::staggered::first_success;
+use parking_lot::Mutex;
 
 use crate::machines;
 use crate::route::Route;
@@ -29,7 +29,7 @@ const READING_VERBS: &str = "Assume Decrypt Derive Describe Encrypt Explain Gene
 static LAST_ANSWER: Mutex<Option<(Uri, Instant)>> = Mutex::new(None);
 
 pub(crate) fn last_answer() -> Option<(Uri, Instant)> {
-    LAST_ANSWER.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    LAST_ANSWER.lock().clone()
 }
 
 /// Whether the profile has several machines, and none of them has answered just now.
@@ -77,8 +77,7 @@ where
             }
             Err(error) if is_outage(&error) => return Err(error),
             answer => {
-                *LAST_ANSWER.lock().unwrap_or_else(PoisonError::into_inner) =
-                    Some((url, Instant::now()));
+                *LAST_ANSWER.lock() = Some((url, Instant::now()));
                 return answer;
             }
         }

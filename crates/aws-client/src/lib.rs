@@ -25,7 +25,7 @@ pub mod transport;
 mod unsigned;
 mod warning;
 
-pub use client::{Client, UnfinishedChange, now, signed_post};
+pub use client::{Client, UnfinishedChange, mark_unfinished, now, signed_post};
 pub use credentials::Credentials;
 pub use route::{Route, Trust};
 pub use transport::{ServiceError, error_code, json_string_field, may_be_done};

@@ -4,14 +4,13 @@
 //! of the other files.
 
 use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::io::{self};
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use http::Uri;
 use http::uri::Authority;
-use tempfile::NamedTempFile;
+use keystead_atomic_file::Draft;
 use zeroize::Zeroizing;
 
 use crate::profile_folder::{self, CONFIG_FILE};
@@ -20,7 +19,7 @@ use crate::warning::warn;
 
 pub const FILE: &str = "machine-addresses";
 /// Has the node that operators ask first. Nothing rewrites this file, because a command such as
-/// `seal now` acts on this node unless it has `--address`.
+/// `node seal` acts on this node unless it has `--address`.
 pub const ADDRESS_FILE: &str = "operator-address";
 const HEADER: &str =
     "# Host, port for clients, port for operators. Commands keep this list up to date.\n";
@@ -166,14 +165,9 @@ fn is_protected(folder: &Path) -> bool {
 
 /// The new file gets the owner and the mode of the profile, even if the command runs under `sudo`.
 fn replace_file(folder: &Path, name: &str, text: &str) -> io::Result<()> {
-    let model = fs::metadata(folder.join(CONFIG_FILE))?;
-    let mut draft = NamedTempFile::new_in(folder)?;
-    fchown(draft.as_file(), Some(model.uid()), Some(model.gid()))?;
-    draft.as_file().set_permissions(model.permissions())?;
-    draft.write_all(text.as_bytes())?;
-    draft.as_file().sync_all()?;
-    draft.persist(folder.join(name))?;
-    Ok(())
+    let draft = Draft::unique(&folder.join(name))?;
+    draft.take_access_of(&fs::metadata(folder.join(CONFIG_FILE))?)?;
+    draft.finish(text.as_bytes())
 }
 
 #[cfg(test)]

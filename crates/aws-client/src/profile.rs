@@ -1,12 +1,13 @@
 //! Writes a profile to the AWS shared credentials file, and leaves the rest of the text
 //! unchanged. The file is written as UTF-8 without a byte order mark, which AWS tools need.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
+use keystead_atomic_file::Draft;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -147,20 +148,8 @@ fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<St
 
 /// Atomically replaces a file by one that only its owner can read.
 pub fn write_atomically(path: &Path, contents: &str) -> std::io::Result<()> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
-    fs::create_dir_all(folder)?;
-    let beside = path.with_extension(format!("keystead-{}", std::process::id()));
-    let written = || {
-        let mut options = OpenOptions::new();
-        let mut file = options.write(true).create_new(true).mode(0o600).open(&beside)?;
-        file.write_all(contents.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&beside, path)
-    };
-    written().inspect_err(|_| {
-        let _ = fs::remove_file(&beside);
-    })
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    Draft::unique(path)?.finish(contents.as_bytes())
 }
 
 #[cfg(test)]

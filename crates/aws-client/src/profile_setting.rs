@@ -1,6 +1,6 @@
 //! The settings of a profile that Keystead honours or refuses. No other setting can be read.
 //!
-//! `docs/use/profiles.md` says why the others are harmless.
+//! `docs/use/clients.md#profiles` says why the others are harmless.
 //! `tests/cli/test_profile_settings.py` compares that page with this file and with
 //! botocore.
 

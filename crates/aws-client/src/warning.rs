@@ -1,7 +1,9 @@
 //! Warnings about settings that a client does not use.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
+
+use parking_lot::Mutex;
 
 static SHOW: OnceLock<fn(&str)> = OnceLock::new();
 static SHOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -13,7 +15,7 @@ pub fn show_warnings_with(show: fn(&str)) {
 
 /// Shows each text only once, because a gateway reads its settings again and again.
 pub(crate) fn warn(text: &str) {
-    let is_new = SHOWN.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned());
+    let is_new = SHOWN.lock().insert(text.to_owned());
     if is_new && let Some(show) = SHOW.get() {
         show(text);
     }

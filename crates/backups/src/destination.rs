@@ -1,10 +1,11 @@
 //! The destinations for copies of backups, and their status.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use keystead_storage::{Location, S3Location, Storage};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::backup_name::{is_dated_ahead, parse_creation_time};
 
@@ -112,7 +113,7 @@ impl CopyDestination {
     }
 
     fn lock(&self) -> MutexGuard<'_, LastListing> {
-        self.last_listing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_listing.lock()
     }
 }
 

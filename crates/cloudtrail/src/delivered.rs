@@ -5,7 +5,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, Read};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flate2::read::GzDecoder;
@@ -18,6 +18,7 @@ use keystead_state::View;
 use keystead_state::proto::{DeliveryRecord, DigestLink};
 use keystead_storage::{ErrorKind, Location, S3Location, Storage, StorageError};
 use keystead_types::{UnixMillis, lower_hex};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 
 /// How long one page reads, and how long it waits for one object.
@@ -236,7 +237,7 @@ impl Delivered {
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 }
 

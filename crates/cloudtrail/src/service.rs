@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_audit::AuditTrail;
@@ -12,6 +12,7 @@ use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_storage::S3Location;
 use keystead_types::{AccountId, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use crate::counter::Counters;
@@ -67,7 +68,7 @@ pub struct CloudTrail {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 impl CloudTrail {

@@ -1,4 +1,4 @@
-//! Parses the TOML file in which operators declare accounts and IAM entities for `keystead apply`.
+//! Parses the TOML file in which operators declare accounts and IAM entities for `keystead access apply`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

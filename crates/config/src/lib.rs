@@ -18,7 +18,6 @@ mod outbound;
 mod proxies;
 mod quotas;
 mod read;
-pub mod redact;
 mod redacted_config;
 mod seals;
 mod settings;

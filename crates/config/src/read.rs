@@ -6,8 +6,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use toml::{Table, Value};
 
-use crate::redact;
-
 /// Settings that name files with secrets.
 pub const SECRET_FILE_SETTINGS: [&str; 7] = [
     "admin.key",
@@ -142,12 +140,12 @@ fn check_pasted_secrets(setting: &str, value: &Value) -> Result<()> {
         Value::Array(items) => {
             items.iter().try_for_each(|item| check_pasted_secrets(setting, item))
         }
-        Value::String(text) if redact::has_pem(text) => {
+        Value::String(text) if keystead_redact::has_pem(text) => {
             bail!("{setting} contains PEM text: save that to a file, and set the name of the file")
         }
         Value::String(text) => {
             if looks_secret(setting, text) {
-                redact::register_secret(text);
+                keystead_redact::register_secret(text);
             }
             Ok(())
         }
@@ -164,7 +162,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
             || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
             || is_plausible_path(text)
     };
-    redact::looks_like_key(text)
+    keystead_redact::looks_like_key(text)
         || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
         || (SECRET_FILE_SETTINGS.contains(&setting)
             && text.len() >= MIN_PASTED_SECRET_LEN
@@ -173,7 +171,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
 pub fn is_plausible_path(text: &str) -> bool {
-    expand_home(text).is_ok_and(|path| redact::exists_or_has_existing_ancestor(&path))
+    expand_home(text).is_ok_and(|path| keystead_redact::exists_or_has_existing_ancestor(&path))
 }
 
 /// Converts a string to a path, and expands `~/` to the home directory.
@@ -206,7 +204,7 @@ pub fn misspelt_env_vars(
         // Each command does this for each variable, so it compares the lengths first.
         let length = name.chars().count();
         let similar = known.iter().filter(|known| known.len().abs_diff(length) <= 2);
-        let mut known = similar.map(|known| (edit_distance(known, name), known));
+        let mut known = similar.map(|known| (strsim::levenshtein(known, name), known));
         known.find(|(edits, _)| (1..=2).contains(edits)).map(|(_, known)| known.clone())
     };
     let own = names.filter(|name| name.starts_with("KEYSTEAD_") && !known.contains(name));
@@ -263,7 +261,7 @@ fn check_setting_is_known(name: &str, known: &[String]) -> Result<()> {
     if known.iter().any(|known| known == name) {
         return Ok(());
     }
-    match known.iter().min_by_key(|known| edit_distance(known, name)) {
+    match known.iter().min_by_key(|known| strsim::levenshtein(known, name)) {
         Some(nearest) => bail!("{name:?} is not a setting; did you mean {nearest:?}?"),
         None => bail!("{name:?} is not a setting"),
     }
@@ -286,22 +284,6 @@ pub fn apply_env_overrides(
             target.insert((*name).to_owned(), Value::String(value));
         }
     }
-}
-
-/// Returns the Levenshtein distance between two names.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 pub fn parse_duration(text: &str) -> Result<Duration> {

@@ -4,13 +4,13 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use keystead_redact::REDACTED;
 use toml::{Table, Value};
 
 use super::read::{
     SECRET_FILE_SETTINGS, apply_env_overrides, env_var, full_name, is_plausible_path, parse_toml,
 };
 use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
-use crate::redact::{self, REDACTED};
 
 /// `scrub` leaves shorter secrets in place, because they would match too much unrelated text.
 const MIN_SECRET_LEN: usize = 4;
@@ -41,7 +41,7 @@ impl RedactedConfig {
     pub fn scrub(&self, text: &str) -> String {
         self.secrets
             .iter()
-            .fold(redact::redact_text(text), |text, value| text.replace(value, REDACTED))
+            .fold(keystead_redact::redact_text(text), |text, value| text.replace(value, REDACTED))
     }
 }
 
@@ -71,7 +71,7 @@ fn may_be_secret(setting: &str, value: &str) -> bool {
     // A URL may have a password before `@` or a token after `?`.
     !is_known
         || value.contains(['@', '?'])
-        || redact::has_pem(value)
-        || redact::looks_like_key(value)
+        || keystead_redact::has_pem(value)
+        || keystead_redact::looks_like_key(value)
         || (SECRET_FILE_SETTINGS.contains(&setting) && !is_plausible_path(value))
 }

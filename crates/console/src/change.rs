@@ -1,12 +1,13 @@
 //! The changes that the console can make: each is one call of KMS, and has an equal command.
 
+use keystead_cluster_client::NewKey;
+use keystead_cluster_client::words::{Name, command};
 use keystead_review_api::KeySummary;
 use serde_json::{Value, json};
 
 use crate::form::Form;
-use crate::new_key::NewKey;
 use crate::problem::Problem;
-use crate::text::{KeyName, Name, command};
+use crate::text::KeyName;
 
 pub(crate) struct Change {
     /// The question before the change, without its question mark.

@@ -1,9 +1,9 @@
 //! The confirmations that were sent, so that a double click or the Back button makes one change.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 use keystead_crypto::digest::sha256;
+use parking_lot::Mutex;
 
 const MAX_REMEMBERED: usize = 10_000;
 
@@ -14,7 +14,7 @@ impl Confirmations {
     /// Returns `false` if this caller has sent this confirmation before.
     pub fn add(&self, caller: &str, id: &str) -> bool {
         let digest = sha256(format!("{caller} {id}").as_bytes());
-        let mut sent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sent = self.0.lock();
         if sent.contains(&digest) {
             return false;
         }

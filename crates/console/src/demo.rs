@@ -164,5 +164,7 @@ async fn use_keys(People { alice, billing, reports, backup }: &People) -> Result
 }
 
 fn document(statements: &[Value]) -> String {
-    crate::policy_edit::to_text(&json!({ "Version": "2012-10-17", "Statement": statements }))
+    keystead_cluster_client::policy_edit::to_text(
+        &json!({ "Version": "2012-10-17", "Statement": statements }),
+    )
 }

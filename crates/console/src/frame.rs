@@ -1,9 +1,8 @@
 //! The frame around each page: the sections, the visitor, and the notice after a change.
 
 use askama::Template;
+use keystead_cluster_client::words::Name;
 use keystead_review_api::Caller;
-
-use crate::text::Name;
 
 const SECTIONS: [(&str, &str); 5] = [
     ("keys", "Keys"),

@@ -1,5 +1,6 @@
 //! Reads an audit record for a page.
 
+use keystead_cluster_client::usage::{CallerUse, Usage};
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
@@ -64,6 +65,11 @@ pub(crate) fn identities_of(record: &Value) -> String {
         Some(format!("{kind} {}", short.map_or(name, |(_, name)| name)))
     });
     Vec::from_iter(named).join(", ")
+}
+
+/// Returns the link that explains a caller's latest denial.
+pub(crate) fn denial_link(caller: &CallerUse, usage: &Usage) -> Option<String> {
+    explanation_link(caller.denial.as_ref()?, Some(&usage.key_arn))
 }
 
 /// For the denial of an action on a key: returns a link that asks the same question again.

@@ -1,5 +1,5 @@
 //! The ciphertext format of keys in a custom key store (suite `0x02` in
-//! `docs/internals/cryptography.md`).
+//! `docs/guarantees/cryptography.md`).
 //!
 //! Keystead encrypts the plaintext with the key material, which gives the inner layer. The store
 //! encrypts the inner layer, which gives the outer layer. A MAC covers both layers, so a forged

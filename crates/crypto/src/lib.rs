@@ -1,10 +1,11 @@
 //! Algorithms, key material, ciphertext formats and seals. No async, no clock.
 //!
-//! The formats are specified byte by byte in `docs/internals/cryptography.md`. Secrets are erased
+//! The formats are specified byte by byte in `docs/guarantees/cryptography.md`. Secrets are erased
 //! when dropped and hidden from `Debug`. All decryption failures return the same error.
 #![deny(unsafe_code)]
 
 pub mod allocator;
+pub mod bearer_token;
 mod ber;
 pub mod blob;
 pub mod cache;
@@ -13,6 +14,7 @@ pub mod client_cipher;
 pub mod cms;
 mod committing_aead;
 pub mod context;
+pub mod copy_proof;
 mod der;
 pub mod digest;
 pub mod double_encryption;

@@ -1,7 +1,7 @@
 //! The table of key specs: the key usages, algorithms and lengths of each spec.
 //!
 //! This is the only such table. Validation, `DescribeKey`, `GetPublicKey`, the cryptographic
-//! operations and the table in `docs/internals/cryptography.md` read it. Lengths are in bytes.
+//! operations and the table in `docs/guarantees/cryptography.md` read it. Lengths are in bytes.
 
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeySpec, KeyUsage,

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 use crate::client;
@@ -50,7 +51,7 @@ impl ReplyDroppingProxy {
     }
 
     pub fn dropped_count(&self) -> usize {
-        self.shared.seen_ids.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.shared.seen_ids.lock().len()
     }
 }
 
@@ -91,7 +92,7 @@ impl Shared {
             || headers
                 .get("x-amz-target")
                 .is_some_and(|amz_target| amz_target == self.amz_target.as_str());
-        let mut seen_ids = self.seen_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen_ids = self.seen_ids.lock();
         ours && seen_ids.insert(Bytes::copy_from_slice(id.as_bytes()))
     }
 }

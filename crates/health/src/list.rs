@@ -6,42 +6,42 @@ conditions! {
     // Whether a node serves.
 
     /// The members have different histories, and each may have the only copy of a key.
-    Forked: Critical, Member, "docs/recover/forks.md", "KeysteadHistoryForked"
+    Forked: Critical, Member, "docs/recover/lost-data.md#the-history-has-forked", "KeysteadHistoryForked"
         => "Keep every data directory, and run `keystead recover`.";
     /// The cluster was rolled back: its archive has changes that it lacks.
-    BehindArchive: Critical, Member, "docs/recover/rolled-back-cluster.md", "KeysteadHistoryForked"
+    BehindArchive: Critical, Member, "docs/recover/lost-data.md#the-cluster-and-its-archive-disagree", "KeysteadHistoryForked"
         => "Keep every data directory, and run `keystead recover`.";
     /// The archive shows that a recovery or a restore has replaced this cluster.
-    Replaced: Critical, Member, "docs/recover/rolled-back-cluster.md", "KeysteadHistoryForked"
+    Replaced: Critical, Member, "docs/recover/lost-data.md#the-cluster-and-its-archive-disagree", "KeysteadHistoryForked"
         => "Keep every data directory, and run `keystead recover`.";
     /// Nodes from before and after a recovery or a restore run side by side.
-    OtherIncarnation: Critical, Cluster, "docs/recover/rolled-back-cluster.md", "KeysteadOtherIncarnation"
+    OtherIncarnation: Critical, Cluster, "docs/recover/lost-data.md#the-cluster-and-its-archive-disagree", "KeysteadOtherIncarnation"
         => "Keep every data directory, and run `keystead recover`.";
     /// The state of this node differs from the majority's.
-    Diverged: Critical, Member, "docs/recover/diverged-members.md", "KeysteadStateDiverged"
+    Diverged: Critical, Member, "docs/recover/lost-data.md#a-member-has-diverged", "KeysteadStateDiverged"
         => "If the other members run a release before 0.4.0, upgrade one: their disks may have \
             been rolled back. Otherwise run `keystead cluster repair` while the node runs. It \
             keeps a backup of this state for `keystead cluster salvage`.";
     /// The states of the members differ, and no majority agrees.
-    StatesDiffer: Critical, Cluster, "docs/recover/diverged-members.md", "KeysteadStatesDiffer"
+    StatesDiffer: Critical, Cluster, "docs/recover/lost-data.md#a-member-has-diverged", "KeysteadStatesDiffer"
         => "Start or upgrade the missing members. If no majority agrees then, compare their \
             backups, and run `keystead cluster repair --from NODE` on the wrong ones.";
-    /// A seed of this node belongs to another cluster; `keystead status` names it.
-    SeparateClusters: Critical, Member, "docs/recover/setup-mistakes.md", "KeysteadSeparateClusters"
+    /// A seed of this node belongs to another cluster; `keystead node status` names it.
+    SeparateClusters: Critical, Member, "docs/recover/node-down.md", "KeysteadSeparateClusters"
         => "If `cluster init` ran on several machines, each has its own keys: send all clients to \
             one node, keep every data directory, and follow \
-            docs/recover/setup-mistakes.md#separate-clusters. Otherwise correct cluster.seeds.";
-    /// Several members advertise the same address; `keystead status` names them.
-    SharedAddress: Warning, Cluster, "docs/recover/setup-mistakes.md", "KeysteadSharedAddress"
+            docs/recover/node-down.md#the-nodes-form-separate-clusters. Otherwise correct cluster.seeds.";
+    /// Several members advertise the same address; `keystead node status` names them.
+    SharedAddress: Warning, Cluster, "docs/recover/node-down.md", "KeysteadSharedAddress"
         => "Set cluster.advertise on each node to its own host and port, and restart the nodes one \
             at a time. If one of these members no longer exists, run `keystead cluster remove`.";
     /// The node reaches no leader that has a quorum.
-    NoQuorum: Critical, Member, "docs/recover/lost-majority.md", "KeysteadNoLeader"
+    NoQuorum: Critical, Member, "docs/recover/lost-data.md#the-majority-is-lost", "KeysteadNoLeader"
         => "Start the missing members with their disks. If they run, compare their clocks, and \
             look for refused connections in the log. If disks are lost, keep every data directory, \
             and run `keystead recover`.";
     /// The node waits for a seal.
-    Sealed: Critical, Member, "docs/recover/sealed-node.md", "KeysteadNodeSealed"
+    Sealed: Critical, Member, "docs/recover/node-down.md#a-node-is-sealed", "KeysteadNodeSealed"
         => "Run `keystead unseal`.";
     /// The node is starting.
     Starting: Warning, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
@@ -49,18 +49,18 @@ conditions! {
     /// The node serves no requests.
     NotReady: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
         => "Keep every data directory, and look up the reason in docs/recover/symptoms.md. \
-            `keystead status` and the page /readyz show whether it still applies.";
+            `keystead node status` and the page /readyz show whether it still applies.";
     /// A member does not answer, so the cluster tolerates fewer failures.
     MemberUnreachable: Warning, Member, "docs/recover/node-down.md", "KeysteadMemberUnreachable"
         => "Run `keystead diagnose` on its machine, and start or unseal it. If it will not return, \
             replace the machine, or run `keystead cluster remove`. Restart no other member \
             meanwhile.";
     /// No seal of the node's configuration would open it after a restart.
-    SealLost: Critical, Member, "docs/recover/sealed-node.md", "KeysteadSealLost"
+    SealLost: Critical, Member, "docs/recover/node-down.md#a-node-is-sealed", "KeysteadSealLost"
         => "Do not restart it. Restore its seal file, its token or its other KMS, or add a seal; \
             `keystead seal status` shows the result.";
     /// For five minutes, more than 1 % of the requests have failed with internal errors.
-    InternalErrors: Critical, Member, "docs/recover/troubleshooting.md", "KeysteadInternalErrors"
+    InternalErrors: Critical, Member, "docs/reference/messages.md", "KeysteadInternalErrors"
         => "Read the cause in the node's log. If no other condition explains it, report it with \
             the output of `keystead diagnose`.";
     /// For 15 minutes, the node has throttled more than one request per second.
@@ -68,7 +68,7 @@ conditions! {
         => "Search the audit trail for ThrottlingException to find the caller. Raise its quota, or \
             give the nodes more processors.";
     /// There were elections in more than five of the last 15 minutes.
-    FrequentElections: Warning, Cluster, "docs/operate/elections.md", "KeysteadFrequentElections"
+    FrequentElections: Warning, Cluster, "docs/operate/members.md#slow-disks-and-distant-sites", "KeysteadFrequentElections"
         => "Look for members that restart or lack processor time, for slow disks, and for packet \
             loss. Between distant sites, raise cluster.election_timeout.";
     /// Another Region has not answered for a minute.
@@ -82,13 +82,13 @@ conditions! {
     // A node that is stopped. Only `keystead diagnose` on its machine finds these.
 
     /// The disk of this node was rolled back, and the node refuses to start on it.
-    RolledBack: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+    RolledBack: Critical, Member, "docs/recover/lost-data.md#one-disk-or-machine-is-lost", "KeysteadNodeDown"
         => "Keep every data directory, and run `keystead recover`.";
     /// The database of this node is damaged.
-    Damaged: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+    Damaged: Critical, Member, "docs/recover/lost-data.md#one-disk-or-machine-is-lost", "KeysteadNodeDown"
         => "Keep every data directory, and run `keystead recover`.";
     /// The data directory belongs to no cluster.
-    Empty: Critical, Member, "docs/recover/lost-disk.md", "KeysteadNodeDown"
+    Empty: Critical, Member, "docs/recover/lost-data.md#one-disk-or-machine-is-lost", "KeysteadNodeDown"
         => "Check that the right disk is mounted. If other members serve, start the node to let it \
             join. Otherwise run `keystead recover`: on a machine that still has its data, if there \
             is one.";
@@ -104,13 +104,13 @@ conditions! {
     // Disks and clocks.
 
     /// The node takes no changes, because its disk is almost full.
-    DiskFull: Critical, Member, "docs/recover/full-disk.md", "KeysteadDiskFull"
+    DiskFull: Critical, Member, "docs/recover/node-down.md#a-data-disk-is-full", "KeysteadDiskFull"
         => "Free some space, but delete nothing in the data directory.";
     /// The data volume has less than 15 % and less than 5 GB free.
-    DiskLow: Warning, Member, "docs/recover/full-disk.md", "KeysteadDiskLow"
+    DiskLow: Warning, Member, "docs/recover/node-down.md#a-data-disk-is-full", "KeysteadDiskLow"
         => "Enlarge the volume or free some space, but delete nothing in the data directory.";
     /// For ten minutes, more than 1 % of the disk's syncs have taken over 100 ms.
-    SlowDisk: Warning, Member, "docs/operate/elections.md", "KeysteadSlowDisk"
+    SlowDisk: Warning, Member, "docs/operate/members.md#slow-disks-and-distant-sites", "KeysteadSlowDisk"
         => "Move other work off this disk, or use a faster one.";
     /// Deleted key material has been on the disk for longer than keys.erase_within.
     ErasureLate: Warning, Member, "docs/use/keys.md#erase-deleted-key-material", "KeysteadErasureLate"
@@ -130,39 +130,39 @@ conditions! {
     // Members that heal, and disks that hang.
 
     /// A sync of the node's data disk does not end.
-    DiskHangs: Critical, Member, "docs/operate/healing.md#a-disk-hangs";
+    DiskHangs: Critical, Member, "docs/operate/members.md#a-disk-hangs";
     /// The node's database is damaged, and the cluster has not confirmed that it may join again.
-    HealingWaits: Critical, Member, "docs/operate/healing.md#if-the-node-waits";
+    HealingWaits: Critical, Member, "docs/operate/members.md#a-database-is-damaged";
     /// The node has set a damaged database aside, which still takes space.
-    DataSetAside: Warning, Member, "docs/operate/healing.md#a-database-is-damaged";
+    DataSetAside: Warning, Member, "docs/operate/members.md#a-database-is-damaged";
     /// The setting `cluster.heal` is off.
-    HealingOff: Advice, Member, "docs/operate/healing.md#turn-it-on";
+    HealingOff: Advice, Member, "docs/operate/members.md#healing";
 
     // The setup that members share.
 
     /// A member's settings differ from those of its cluster.
-    SettingsDiffer: Warning, Member, "docs/operate/shared-settings.md#when-members-differ";
+    SettingsDiffer: Warning, Member, "docs/operate/configuration.md#when-members-differ";
     /// The cluster had a setting that none of its present machines has, as after a restore.
-    SettingsLost: Warning, Member, "docs/operate/shared-settings.md#when-members-differ";
+    SettingsLost: Warning, Member, "docs/operate/configuration.md#when-members-differ";
 
     // The certificates of nodes, operators and CAs.
 
     /// A certificate that the node serves expires soon, or has expired.
-    CertificateExpires: Warning, Member, "docs/recover/expired-certificate.md", "KeysteadCertificateExpires";
+    CertificateExpires: Warning, Member, "docs/recover/node-down.md#a-certificate-has-expired", "KeysteadCertificateExpires";
     /// A CA that the node uses expires soon, or has expired.
     CaExpires: Warning, Member, "docs/operate/monitoring.md#expiry", "KeysteadCaExpires";
     /// A CA of the recovery kit ends within a year, and needs a successor.
-    KitCaExpires: Warning, Cluster, "docs/operate/renewal.md#give-the-cas-successors";
+    KitCaExpires: Warning, Cluster, "docs/operate/certificates.md#give-the-cas-successors";
     /// The node does not renew its certificate from the recovery kit.
-    NodeRenewalOff: Advice, Member, "docs/operate/renewal.md#turn-renewal-on";
+    NodeRenewalOff: Advice, Member, "docs/operate/certificates.md#turn-renewal-on";
     /// The node should renew its certificate, but the cluster has no issuer for it.
-    NodeIssuerMissing: Warning, Member, "docs/operate/renewal.md#nodes";
+    NodeIssuerMissing: Warning, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
     /// An operator's certificate expires soon, or has just expired.
-    OperatorCertificateExpires: Warning, Cluster, "docs/operate/renewal.md#if-a-profile-has-expired";
+    OperatorCertificateExpires: Warning, Cluster, "docs/operate/certificates.md#if-a-profile-has-expired";
     /// The cluster does not renew the certificates of operators.
-    OperatorRenewalOff: Advice, Cluster, "docs/operate/renewal.md#turn-renewal-on";
+    OperatorRenewalOff: Advice, Cluster, "docs/operate/certificates.md#turn-renewal-on";
     /// Since a restore, the renewal of operators waits for a check of the exclusions.
-    OperatorRenewalPaused: Warning, Cluster, "docs/operate/renewal.md#operators";
+    OperatorRenewalPaused: Warning, Cluster, "docs/operate/certificates.md#how-profiles-renew-their-certificates";
 
     // The space of the audit trail.
 
@@ -192,20 +192,20 @@ conditions! {
     // Faults of the audit trail.
 
     /// The node cannot write its audit trail, so it serves no requests.
-    AuditFailing: Critical, Member, "docs/recover/audit-failing.md", "KeysteadAuditFailing"
+    AuditFailing: Critical, Member, "docs/recover/archive-failing.md#the-audit-trail-cannot-be-written", "KeysteadAuditFailing"
         => "Make room on the audit volume, or correct its permissions. Never delete files in \
             audit.directory.";
     /// Audit files are not as the node wrote them.
-    AuditDamaged: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditDamaged"
+    AuditDamaged: Warning, Member, "docs/recover/archive-failing.md#audit-records-were-changed-or-damaged", "KeysteadAuditDamaged"
         => "Run `keystead audit verify`, which names them. Unless the disk is faulty, treat it as \
             tampering. Afterwards move the folder `evidence` and any foreign files out of \
             audit.directory, and restart the node.";
     /// The audit trail lacks records that the node had signed.
-    AuditTreeRestarted: Warning, Member, "docs/recover/audit-damage.md", "KeysteadAuditTreeRestarted"
+    AuditTreeRestarted: Warning, Member, "docs/recover/archive-failing.md#audit-records-were-changed-or-damaged", "KeysteadAuditTreeRestarted"
         => "Run `keystead audit verify`. Unless the audit volume was replaced or restored, treat \
             it as tampering. The condition ends after a day.";
     /// Audit records were lost with a member or a disk, and no operator has acknowledged the gap.
-    AuditGap: Warning, Cluster, "docs/audit/audit-gaps.md"
+    AuditGap: Warning, Cluster, "docs/audit/audit-storage.md#gaps-in-the-trail"
         => "If you still have the old audit directory, bring its records back. Otherwise accept \
             the loss with `keystead audit acknowledge`; `keystead audit gaps` lists the ids.";
     /// The node has dropped audit records before their time, to stay within audit.max_size or its disk.
@@ -216,22 +216,22 @@ conditions! {
     AuditChangesWait: Warning, Cluster, "docs/recover/node-down.md", "KeysteadAuditChangesWait"
         => "Repair or remove the member that is down or cannot write its audit trail.";
     /// The node cannot deliver its audit trail to S3.
-    AuditDeliveryFails: Warning, Member, "docs/recover/audit-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryFails"
+    AuditDeliveryFails: Warning, Member, "docs/recover/archive-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryFails"
         => "Check that the bucket exists, and that the node's credentials allow s3:PutObject.";
     /// Audit records were gone before they reached S3.
-    AuditDeliveryGap: Warning, Member, "docs/recover/audit-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryGap"
+    AuditDeliveryGap: Warning, Member, "docs/recover/archive-failing.md#delivery-to-s3-fails", "KeysteadAuditDeliveryGap"
         => "If retention has dropped them, give the trail more room or time. Otherwise run \
             `keystead audit verify`. The condition ends after a day.";
 
     // What a disaster would lose.
 
     /// The archive has another history, so a copy of this cluster may serve elsewhere.
-    ArchiveHasOtherHistory: Critical, Cluster, "docs/recover/rolled-back-cluster.md", "KeysteadArchiveHasOtherHistory"
+    ArchiveHasOtherHistory: Critical, Cluster, "docs/recover/lost-data.md#the-cluster-and-its-archive-disagree", "KeysteadArchiveHasOtherHistory"
         => "Keep every data directory, and run `keystead recover` on a node of the cluster that \
             shall go on.";
     /// The archive has lacked changes for over a minute. They would be lost with the site.
     ArchiveBehind: Critical, Member, "docs/recover/archive-failing.md", "KeysteadArchiveBehind"
-        => "Repair the storage location; `keystead backup schedule` shows the error. The archive \
+        => "Repair the storage location; `keystead backup status` shows the error. The archive \
             then catches up.";
     /// The node cannot write or test the archive.
     ArchiveFails: Warning, Member, "docs/recover/archive-failing.md", "KeysteadArchiveFails"
@@ -246,7 +246,7 @@ conditions! {
         => "Remove the reason. The node tries again within ten minutes.";
     /// A storage location has no recent backup.
     BackupCopyOld: Warning, Member, "docs/recover/archive-failing.md", "KeysteadBackupCopyOld"
-        => "Repair the storage location; `keystead backup schedule` shows the error.";
+        => "Repair the storage location; `keystead backup status` shows the error.";
     /// The node could not remove an old backup, which may keep deleted key material.
     BackupNotRemoved: Warning, Member, "docs/recover/archive-failing.md", "KeysteadBackupNotRemoved"
         => "Allow the removal, or remove old backups yourself.";
@@ -257,19 +257,19 @@ conditions! {
     NoSpareSeal: Advice, Cluster, "docs/operate/seals.md"
         => "Add a passphrase or shares with `keystead seal add`, and keep them elsewhere.";
     /// No backups are copied elsewhere, so all keys would be lost with the site.
-    NoBackupCopy: Advice, AllMembers, "docs/operate/backup-and-recovery.md"
+    NoBackupCopy: Advice, AllMembers, "docs/operate/backups.md"
         => "Set backup.folder and backup.copy_to, and restart one node at a time.";
     /// Without an archive, the keys and revocations since the last backup would be lost with the site.
-    NoArchive: Advice, AllMembers, "docs/operate/archive.md"
+    NoArchive: Advice, AllMembers, "docs/operate/backups.md#turn-on-backups-and-the-archive"
         => "Set backup.copy_to and backup.archive, and restart one node at a time.";
     /// KMIP or KV clients use their new keys before an archive has them, and may lose data with the site.
-    StoredKeysAtRisk: Advice, Cluster, "docs/operate/archive.md"
+    StoredKeysAtRisk: Advice, Cluster, "docs/operate/backups.md#turn-on-backups-and-the-archive"
         => "Turn on the archive, set backup.archive_before_use, and restart one node at a time.";
     /// The node's records of requests would be lost with its disk.
     NoAuditDelivery: Advice, Member, "docs/audit/audit-storage.md"
         => "Unless you collect the records in another way, set audit.deliver_to, and restart the \
             node.";
     /// No recent drill has shown that people can restore this cluster.
-    DrillOverdue: Advice, Cluster, "docs/operate/drills.md"
+    DrillOverdue: Advice, Cluster, "docs/operate/backups.md#run-a-drill"
         => "Hold a drill, and then run `keystead backup record-drill`.";
 }

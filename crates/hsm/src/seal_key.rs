@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use cryptoki::context::Pkcs11;
 use cryptoki::object::ObjectHandle;
 use cryptoki::session::Session;
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use crate::aes_gcm::{self, ExpectedIv, IV_LEN, LONG_IV_LEN, TAG_LEN};
@@ -98,7 +98,7 @@ impl Pkcs11Key {
     ) -> Result<T, Pkcs11Error> {
         let pin = read_pin(&self.pin_file)
             .map_err(|cause| Pkcs11Error::PinFile { path: self.pin_file.clone(), cause })?;
-        let mut modules = LOADED_MODULES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut modules = LOADED_MODULES.lock();
         let module = match modules.entry(self.module.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Module::load(&self.module)?),

@@ -1,6 +1,5 @@
 //! The client for one custom key store, backed by an XKS proxy or an HSM.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_crypto::double_encryption::OuterLayer;
@@ -10,6 +9,7 @@ use keystead_region::metrics;
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::KeyId;
 use keystead_xks::RequestMetadata;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::backends::Backends;
@@ -191,7 +191,7 @@ impl KeyStoreClient {
         let result = call.await;
         metrics::count_key_store_call(kind, result.is_ok());
         result.inspect_err(|fault| {
-            let mut last_logged = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last_logged = self.last_logged.lock();
             if last_logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
                 *last_logged = Some(Instant::now());
                 fault.log(&self.store_id);

@@ -11,7 +11,7 @@ mod pin_limiter;
 mod proxy;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
@@ -20,6 +20,7 @@ use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::{Connection, KeyStoreSettings};
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::AccountId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use backends::{AllowedAccounts, Backends, Hsm, Proxy};
@@ -154,7 +155,7 @@ impl KeyStoreClients {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// Encrypts the PIN or the secret access key of a store.

@@ -5,11 +5,12 @@
 //! node then resets the token's counter by logging in with the correct PIN of a connected store.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use keystead_hsm::Failure;
 use keystead_region::clock;
 use keystead_types::{AccountId, UnixMillis};
+use parking_lot::Mutex;
 
 use crate::backends::Hsm;
 use crate::client::KeyStoreClient;
@@ -60,7 +61,7 @@ impl PinLimiter {
     /// Logs in if the account is within its limits. Attempts on one token run one at a time.
     pub(crate) async fn log_in(&self, attempt: PinAttempt) -> Result<KeyStoreClient, Fault> {
         let token = {
-            let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tokens = self.0.lock();
             tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
         };
         let mut accounts = token.lock_owned().await;

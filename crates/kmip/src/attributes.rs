@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::attribute_rules::{Rule, Setter, rule_named, rule_of};
-use crate::codes::Reason;
+use keystead_kmip_wire::attribute_rules::{Rule, Setter, is_custom, rule_named, rule_of};
+use keystead_kmip_wire::codes::Reason;
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value, encode_all};
+
 use crate::fault::Fault;
 use crate::fields::{Fields, wrong_type};
-use crate::tags;
-use crate::ttlv::{Item, Value, encode_all};
 
 /// The limits for what clients set. The server's own attributes always have room.
 const MAX_ATTRIBUTES: usize = 100;
@@ -24,7 +25,7 @@ pub(crate) enum AttributeName {
 impl AttributeName {
     /// Returns `None` for an attribute that Keystead does not keep.
     pub fn find(name: &str) -> Option<Self> {
-        match name.starts_with("x-") || name.starts_with("y-") {
+        match is_custom(name) {
             true => Some(Self::Custom(name.to_owned())),
             false => rule_named(name).map(|rule| Self::Standard(rule.tag)),
         }

@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, PoisonError};
 
 use keystead_state::Age;
+use parking_lot::Mutex;
 
 const MAX_BOOKMARKS: usize = 64;
 const LIFETIME_SECONDS: i64 = 600;
@@ -31,7 +31,7 @@ pub(crate) struct Bookmark {
 impl Bookmarks {
     /// Returns the end of the page before this offset. The offset 0 begins a search anew.
     pub(crate) fn resume(&self, search: [u8; 32], offset: usize, now: i64) -> Option<Bookmark> {
-        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut marks = self.0.lock();
         marks.retain(|mark| {
             now - mark.time < LIFETIME_SECONDS && (offset > 0 || mark.search != search)
         });
@@ -42,7 +42,7 @@ impl Bookmarks {
     }
 
     pub(crate) fn add(&self, bookmark: Bookmark) {
-        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut marks = self.0.lock();
         marks.truncate(MAX_BOOKMARKS - 1);
         marks.push_front(bookmark);
     }

@@ -5,10 +5,9 @@ use std::fmt;
 
 use keystead_access::pipeline::ServiceError;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_kmip_wire::codes::Reason;
+use keystead_kmip_wire::tags;
 use keystead_types::ChangeOutcome;
-
-use crate::codes::Reason;
-use crate::tags;
 
 /// A message may repeat the client's text.
 const MAX_MESSAGE_BYTES: usize = 400;

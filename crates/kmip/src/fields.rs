@@ -1,9 +1,10 @@
 //! Takes the fields out of a structure, and refuses those that no code has taken.
 
-use crate::codes::Reason;
+use keystead_kmip_wire::codes::Reason;
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
+
 use crate::fault::Fault;
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 pub(crate) struct Fields {
     /// The tag of the structure, for messages.

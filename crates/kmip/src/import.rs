@@ -1,21 +1,21 @@
 //! Stores an object of another server under the identifier that it has there.
 
 use keystead_crypto::constant_time_eq;
+use keystead_kmip_wire::codes::State;
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_state::View;
 use keystead_state::limits::STORED_KEY_ID_BYTES;
 use keystead_state::proto::{ChangeStoredKeys, NewStoredKey};
 use keystead_stored_keys::{KV_VERSION_MARK, Scope, Step, Use, action, update_of};
 use keystead_types::KeyId;
 
-use crate::attributes::{AttributeName, Attributes, read_all};
-use crate::codes::State;
+use crate::attributes::{Attributes, read_all};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::key_block::Frame;
 use crate::object::{self, Object};
 use crate::operations::names_to_reserve;
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 const EVENT_NAME: &str = "ImportStoredKey";
 /// Keystead derives these from the object. A server that has given out a key in clear, as PyKMIP's does,
@@ -39,11 +39,6 @@ pub enum Imported {
     Existing,
     /// The object is here already, but its state or its names differ from those on the other server.
     ExistingWithOtherAttributes,
-}
-
-/// Returns whether Keystead keeps an attribute with this name.
-pub fn keeps_attribute(name: &str) -> bool {
-    AttributeName::find(name).is_some()
 }
 
 /// `source` has the fields of the other server's responses to Get and to Get Attributes.

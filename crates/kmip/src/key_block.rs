@@ -5,13 +5,13 @@
 
 use keystead_crypto::digest::sha256;
 use keystead_crypto::rsa_encoding;
+use keystead_kmip_wire::codes::{ObjectType, Reason, algorithm, key_format};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value, decode_all, encode_all};
 
 use crate::attributes::{Attribute, Attributes};
-use crate::codes::{ObjectType, Reason, algorithm, key_format};
 use crate::fault::Fault;
 use crate::fields::{Fields, wrong_type};
-use crate::tags;
-use crate::ttlv::{Item, Value, decode_all, encode_all};
 
 const SHA_256: u32 = 6;
 const PASSWORD: u32 = 1;
@@ -33,15 +33,6 @@ pub(crate) fn tag_of(object_type: ObjectType) -> u32 {
         ObjectType::SecretData => tags::SECRET_DATA,
         ObjectType::OpaqueObject => tags::OPAQUE_OBJECT,
     }
-}
-
-/// Takes the Attribute structures out of the Key Value of the managed object in a payload.
-pub fn take_key_value_attributes(payload: &mut [Item]) -> Vec<Item> {
-    let key_value = payload
-        .iter_mut()
-        .find_map(|field| field.value.child_mut(tags::KEY_BLOCK)?.child_mut(tags::KEY_VALUE));
-    let Some(Value::Structure(fields)) = key_value else { return Vec::new() };
-    fields.extract_if(.., |field| field.tag == tags::ATTRIBUTE).collect()
 }
 
 impl Frame {

@@ -4,11 +4,9 @@
 //! the connection, and knows the client.
 #![forbid(unsafe_code)]
 
-mod attribute_rules;
 mod attributes;
 mod bookmarks;
 pub mod certificate;
-pub mod codes;
 mod fault;
 mod fields;
 pub mod import;
@@ -16,13 +14,10 @@ mod key_block;
 mod message;
 mod object;
 mod operations;
-pub mod tags;
-pub mod ttlv;
 
 pub use bookmarks::Bookmarks;
 pub use fault::Fault;
-pub use key_block::take_key_value_attributes;
-pub use message::{Answer, HEADER_BYTES, MAX_REQUEST_BYTES, answer, refusal, request_length};
+pub use message::{Answer, MAX_REQUEST_BYTES, answer, refusal, request_length};
 pub use object::{Summary, is_object};
 
 /// The value of `RequestContext::protocol`.

@@ -1,18 +1,16 @@
 //! Reads a request message, runs the items of its batch in order, and writes the response.
 
+use keystead_kmip_wire::codes::{Operation, Reason, result_status};
+use keystead_kmip_wire::ttlv::{Item, Type, Value};
+use keystead_kmip_wire::{HEADER_BYTES, tags};
 use keystead_region::clock;
 use keystead_stored_keys::Scope;
 
 use crate::bookmarks::Bookmarks;
-use crate::codes::{Operation, Reason, result_status};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::operations::{self, Call};
-use crate::tags;
-use crate::ttlv::{Item, Type, Value};
 
-/// A message begins with these bytes, which say how long it is.
-pub const HEADER_BYTES: usize = 8;
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 const MAX_BATCH_ITEMS: usize = 100;

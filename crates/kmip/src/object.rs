@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use keystead_kmip_wire::codes::{Reason, State};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Value, decode_all, encode_all};
 use keystead_state::View;
 use keystead_state::proto::{NewStoredKey, StoredKeyProtocol, StoredKeyRecord, StoredKeyUpdate};
 use keystead_stored_keys::update_of;
 use keystead_types::KeyId;
 
 use crate::attributes::{Attribute, Attributes};
-use crate::codes::{Reason, State};
 use crate::fault::Fault;
 use crate::key_block::Frame;
-use crate::tags;
-use crate::ttlv::{Value, decode_all, encode_all};
 
 #[derive(Clone)]
 pub(crate) struct Object {

@@ -1,7 +1,7 @@
 //! Import tokens, which GetParametersForImport returns along with a public key.
 //!
 //! A token holds the matching private key, so Keystead stores nothing. The token is encrypted
-//! (purpose key `token` in `docs/internals/cryptography.md`), so its holder cannot use that private
+//! (purpose key `token` in `docs/guarantees/cryptography.md`), so its holder cannot use that private
 //! key to unwrap key material. It is also bound to the KMS key and its account.
 
 use keystead_api::{Error, ErrorCode, messages};

@@ -1,8 +1,7 @@
 //! Keeps the names of excluded operators and their revoked certificates in the data directory. A
 //! sealed node cannot read its state, and must refuse them all the same.
 
-use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::Path;
 use std::time::Duration;
 
@@ -77,11 +76,5 @@ fn read(data_dir: &Path) -> io::Result<String> {
 }
 
 fn write(data_dir: &Path, lines: &str) -> io::Result<()> {
-    let path = data_dir.join(FILE_NAME);
-    let draft = path.with_extension("new");
-    let mut file = File::create(&draft)?;
-    file.write_all(lines.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(draft, path)?;
-    File::open(data_dir)?.sync_all()
+    keystead_atomic_file::replace(&data_dir.join(FILE_NAME), lines.as_bytes())
 }

@@ -16,7 +16,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceExt};
 
-use crate::cause::{NO_TLS, innermost_message, is_answer_without_tls};
+use crate::cause::{NO_TLS, explain_tls_error, innermost_message, is_answer_without_tls};
 use crate::outbound::TcpConnector;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
@@ -119,7 +119,9 @@ fn connect_error(error: &(dyn Error + 'static)) -> RequestError {
     }
     // A failed TLS handshake is an `io::Error`. A failed TCP connect has a different error type.
     match error.is::<io::Error>() {
-        true => RequestError::Handshake(innermost_message(error)),
+        true => RequestError::Handshake(
+            explain_tls_error(error).map_or_else(|| innermost_message(error), str::to_owned),
+        ),
         false => RequestError::Connect(innermost_message(error)),
     }
 }

@@ -1,6 +1,7 @@
 //! Connections: listeners, TLS, and the identification of clients.
 #![forbid(unsafe_code)]
 
+pub mod accept;
 pub mod bearer_secrets;
 pub mod body;
 pub mod budget;

@@ -19,6 +19,8 @@ use tokio::sync::Notify;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
+
+use crate::accept::pause_after_error;
 pub use tonic::body::Body;
 
 use crate::body::{RequestBody, ResponseBody};
@@ -304,15 +306,7 @@ pub(crate) async fn accept(
     slots: &Slots,
 ) -> Option<(TcpStream, SocketAddr)> {
     slots.wait_for_room().await;
-    match listener.accept().await {
-        Ok(accepted) => Some(accepted),
-        Err(error) => {
-            // Out of file descriptors, most likely: wait for some to be closed.
-            tracing::warn!(%error, "cannot accept a connection");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            None
-        }
-    }
+    pause_after_error(listener.accept().await).await
 }
 
 /// Returns the stream and the client's address, which a trusted proxy's header may supply.

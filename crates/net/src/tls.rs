@@ -4,10 +4,11 @@
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::CertificateDer;
@@ -186,7 +187,7 @@ struct CertificateFiles {
 
 impl CertificateFiles {
     fn installed(&self) -> MutexGuard<'_, Vec<CertificateFacts>> {
-        self.installed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.installed.lock()
     }
 
     /// A file that was only written again must not displace its renewal.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use keystead_admin::{AdminListener, AdminSocket};
 use keystead_audit::AuditTrail;
 use keystead_config::Config;
 use keystead_server::Readiness;
-use keystead_server::admin::{AdminListener, AdminSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, Sink, SpaceSettings, TrailOptions};
-use keystead_audit_store::{LogName, Retention, replace_file};
+use keystead_audit_store::{LogName, Retention};
 use keystead_config::Config;
 use keystead_region::clock;
 use keystead_types::Region;
@@ -63,7 +63,7 @@ fn default_limit(dir: &Path, free_bytes: u64) -> u64 {
         (free_bytes / 2).max(earlier.unwrap_or(0)).clamp(DEFAULT_LIMITS.start, DEFAULT_LIMITS.end);
     if earlier != Some(limit) {
         // If this fails, the next start computes the limit again.
-        let _ = replace_file(&path, format!("{limit}\n").as_bytes());
+        let _ = keystead_atomic_file::replace(&path, format!("{limit}\n").as_bytes());
     }
     limit
 }

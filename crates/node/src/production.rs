@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use futures::FutureExt;
+use keystead_admin::AdminListener;
 use keystead_audit::AuditTrail;
 use keystead_config::Config;
 use keystead_crypto::fips;
@@ -15,7 +16,6 @@ use keystead_net::stream_listener::StreamListener;
 use keystead_net::tls::TlsIdentity;
 use keystead_peers::RegionListener;
 use keystead_raft::peer::PeerListener;
-use keystead_server::admin::AdminListener;
 use keystead_server::{
     Frontend, FrontendOptions, KmipService, NodeCertificates, Readiness, StartStep,
     kmip_port_states,

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_audit_store::replace_file;
 use keystead_config::Config;
 use keystead_lifecycle::recovery::{damaged_data, inspect, leftover_data};
 use keystead_region::region::RegionServer;
@@ -64,7 +63,7 @@ pub(crate) fn keep_current(config: &Config, region: Arc<RegionServer>) {
                 && written.as_ref() != Some(&addresses)
             {
                 let (path, text) = (path.clone(), format!("{heading}{addresses}"));
-                let write = move || replace_file(&path, text.as_bytes());
+                let write = move || keystead_atomic_file::replace(&path, text.as_bytes());
                 match tokio::task::spawn_blocking(write).await {
                     Ok(Ok(())) => written = Some(addresses),
                     failure => tracing::debug!(?failure, "the seeds were not saved"),

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use keystead_admin::AdminListener;
 use keystead_config::Config;
 use keystead_lifecycle::renewal::{NodeRenewal, OperatorTrust};
 use keystead_net::tls::ServedChain;
 use keystead_server::ServedRegion;
-use keystead_server::admin::AdminListener;
 use tokio::task::JoinSet;
 
 pub(crate) struct Renewals {

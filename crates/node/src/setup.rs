@@ -10,6 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use keystead_admin::OperatorTls;
 use keystead_backups::archive::{Archive, ArchivePlace, Retention};
 use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::schedule::Schedule;
@@ -29,7 +30,6 @@ use keystead_raft::{Member, MinFreeSpace};
 use keystead_recovery::Place;
 use keystead_region::region::{Deployment, RequestSettings};
 use keystead_server::RegionOptions;
-use keystead_server::admin::OperatorTls;
 use keystead_storage::{Location, Storage};
 use keystead_types::Region;
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use http::Uri;
 use keystead_net::trusted_cas;
 use keystead_state::View;
 use keystead_types::{Issuer, Region};
+use parking_lot::{Mutex, MutexGuard};
 use rustls::ClientConfig;
 use tokio::sync::{Notify, watch};
 use zeroize::Zeroizing;
@@ -308,7 +309,7 @@ impl Issuers {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Issuer, IssuerState>> {
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use hyper_util::rt::TokioIo;
@@ -11,6 +11,7 @@ use keystead_net::certificate_expiry::CertificateExpiry;
 use keystead_raft::peer::{NodeTlsIdentity, member_dns_name};
 use keystead_state::RegionPeer;
 use keystead_types::Region;
+use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -47,7 +48,7 @@ struct PeerConnection {
 impl PeerConnection {
     /// Whether this node has a newer certificate, or the other node's certificate has expired.
     fn is_outdated(&self, identity: &NodeTlsIdentity) -> bool {
-        let peer_expiry = *self.peer_expiry.lock().unwrap_or_else(PoisonError::into_inner);
+        let peer_expiry = *self.peer_expiry.lock();
         self.renewals != identity.renewals()
             || peer_expiry.is_some_and(CertificateExpiry::has_passed)
     }
@@ -60,7 +61,7 @@ impl GrpcRegionTransport {
     }
 
     fn client(&self, peer: &RegionPeer) -> Result<RegionPeersClient<Channel>, ExchangeError> {
-        let mut links = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.connections.lock();
         let found = links.get(&peer.region).filter(|link| link.peer == *peer);
         if let Some(link) = found
             && !link.is_outdated(&self.identity)
@@ -74,7 +75,7 @@ impl GrpcRegionTransport {
     }
 
     fn switch_endpoint(&self, peer: &RegionPeer) {
-        let mut links = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.connections.lock();
         let Some(old) = links.remove(&peer.region) else { return };
         if let Ok(link) = self.new_connection(peer, old.endpoint_index.wrapping_add(1)) {
             links.insert(peer.region.clone(), link);
@@ -118,7 +119,7 @@ impl GrpcRegionTransport {
                 let stream = connect(&connector, name, &address).await?;
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let expiry = CertificateExpiry::of_chain(chain, began);
-                *noted_expiry.lock().unwrap_or_else(PoisonError::into_inner) = Some(expiry);
+                *noted_expiry.lock() = Some(expiry);
                 io::Result::Ok(TokioIo::new(stream))
             }
         }));

@@ -1,11 +1,11 @@
 //! Sessions that peers have opened. Each is valid for one request, within a minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_crypto::region::ReceiverKeys;
 use keystead_types::Region;
+use parking_lot::Mutex;
 
 /// How long an unused session stays valid.
 const SESSION_LIFETIME: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ pub(super) struct Sessions(Mutex<BTreeMap<[u8; 16], Session>>);
 
 impl Sessions {
     pub(super) fn add(&self, id: [u8; 16], session: Session) {
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.0.lock();
         sessions.retain(|_, session| session.opened_at.elapsed() < SESSION_LIFETIME);
         if sessions.len() >= MAX_SESSIONS {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.opened_at);
@@ -46,7 +46,7 @@ impl Sessions {
     /// Removes and returns a peer's session, unless it has expired.
     pub(super) fn take(&self, id: &[u8], peer: &Region) -> Option<Session> {
         let id: [u8; 16] = id.try_into().ok()?;
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.0.lock();
         if sessions.get(&id).is_none_or(|session| session.peer != *peer) {
             return None;
         }

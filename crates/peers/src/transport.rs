@@ -1,10 +1,11 @@
 //! The transport of signed messages to peers.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use keystead_region::error::RegionError;
 use keystead_state::RegionPeer;
+use parking_lot::Mutex;
 
 use super::wire::Signed;
 use super::{ExchangeError, NewRegionPeer, PeerExchange, add_peer, ensure_region_identity};
@@ -47,7 +48,7 @@ impl LocalRegionTransport {
     ) -> BoxFuture<'a, Result<(), RegionError>> {
         Box::pin(async move {
             let earlier = self.regions();
-            self.regions.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(new));
+            self.regions.lock().push(Arc::downgrade(new));
             new.set_transport(self.clone());
             let pairs = earlier.iter().flat_map(|other| [(new, other), (other, new)]);
             for (one, other) in pairs.collect::<Vec<_>>() {
@@ -66,7 +67,7 @@ impl LocalRegionTransport {
     }
 
     fn regions(&self) -> Vec<Arc<PeerExchange>> {
-        let regions = self.regions.lock().unwrap_or_else(PoisonError::into_inner);
+        let regions = self.regions.lock();
         regions.iter().filter_map(Weak::upgrade).collect()
     }
 

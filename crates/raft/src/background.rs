@@ -7,11 +7,11 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::task::JoinHandle;
 
-use crate::barrier::{ReadIndexRound, ViewRound};
 use crate::blocking::run_maybe_blocking;
+use crate::election::quorum_loss::pause_without_quorum;
 use crate::node_core::Core;
-use crate::quorum_loss::pause_without_quorum;
-use crate::rounds::RoundRunner;
+use crate::reads::barrier::{ReadIndexRound, ViewRound};
+use crate::reads::rounds::RoundRunner;
 use crate::timings::Timings;
 
 /// How long requests wait for a leader. Once there has been none for this long, they fail at once.

@@ -5,10 +5,10 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const GIB: u64 = 1 << 30;
@@ -79,7 +79,7 @@ impl DiskGuard {
     /// Whether the free space is below the minimum. A failed measurement counts as a full disk.
     pub(crate) fn is_full(&self, now: Instant) -> bool {
         let Some(probe) = &self.probe else { return false };
-        let mut last_check = self.last_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_check = self.last_check.lock();
         if let Some((at, full)) = *last_check
             && now.saturating_duration_since(at) < CACHE_TTL
         {

@@ -1,11 +1,12 @@
 //! The settings of healing, and what a node remembers for it. `crate::healing` has the decisions.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A longer round of calls means that this node stood still, which says nothing about the others.
@@ -71,7 +72,7 @@ impl Healer {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -84,9 +85,8 @@ mod tests {
     #[test]
     fn a_record_is_tried_until_it_is_written_once() {
         let results = Mutex::new(vec![Ok(()), Err("full".to_owned()), Err("full".to_owned())]);
-        let record = Arc::new(move |_: HealingAct| {
-            future::ready(results.lock().unwrap().pop().unwrap()).boxed()
-        });
+        let record =
+            Arc::new(move |_: HealingAct| future::ready(results.lock().pop().unwrap()).boxed());
         let (healer, options) =
             (Healer::default(), HealingOptions { dead_after: MAX_ROUND, record });
         healer.options.get_or_init(|| options);

@@ -18,7 +18,7 @@ use openraft::raft::{
 };
 
 use crate::commit_index_guard;
-use crate::election_grace::denied_pre_vote;
+use crate::election::election_grace::denied_pre_vote;
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{

@@ -18,9 +18,9 @@ use openraft::raft::{
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
-use crate::divergence::Divergence;
-use crate::election_grace::{ElectionGrace, MAX_GRACE_PERIOD, denied_pre_vote};
-use crate::member::Member;
+use crate::election::election_grace::{ElectionGrace, MAX_GRACE_PERIOD, denied_pre_vote};
+use crate::history::divergence::Divergence;
+use crate::membership::member::Member;
 use crate::peer_cache::PeerCache;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};

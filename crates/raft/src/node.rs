@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ use keystead_types::{ClusterId, NodeId, UnixMillis};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
@@ -23,29 +24,29 @@ use crate::advice::{advise_if_damaged, is_damage};
 use crate::background;
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
-use crate::copies::CopyVerdicts;
-use crate::disk_verdict::{DiskVerdict, RolledBack};
-use crate::divergence::Divergence;
-use crate::election_grace::ElectionGrace;
+use crate::election::election_grace::ElectionGrace;
+use crate::election::leader_contact::{FailedCalls, LeaderCheck};
 use crate::erase::{self, EraseError};
-use crate::fork_claims::ForkClaims;
 use crate::healer::Healer;
 use crate::health::Health;
+use crate::history::disk_verdict::{DiskVerdict, RolledBack};
+use crate::history::divergence::Divergence;
+use crate::history::fork_claims::ForkClaims;
+use crate::history::rollback_state::{AckTable, RollbackGuard};
 use crate::inbox::Inbox;
 use crate::latencies::Latencies;
-use crate::leader_contact::{FailedCalls, LeaderCheck};
-use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, MachineDropSignal};
-use crate::member::Member;
+use crate::membership::copies::CopyVerdicts;
+use crate::membership::member::Member;
 use crate::network::{NetworkFactory, WatchedMembership};
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
+use crate::reads::leadership::SettledLeadership;
+use crate::reads::rounds::RoundQueue;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
-use crate::rollback_state::{AckTable, RollbackGuard};
-use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
 use crate::traits::{Clock, ConnectionPurpose, Store, Transport};
 use crate::types::TypeConfig;
@@ -470,11 +471,7 @@ impl Node {
             self.abort_tasks();
             let stopped = self.core.raft.shutdown().await;
             stopped.map_err(|error| io::Error::other(error.to_string()))?;
-            let ended = self
-                .state_machine_stop_signal
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take();
+            let ended = self.state_machine_stop_signal.lock().take();
             if let Some(ended) = ended {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }

@@ -1,7 +1,7 @@
 //! The state that all parts of a running node share.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use keystead_crypto::region::ReceiverKeys;
@@ -11,33 +11,34 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, Raft, ServerState};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::codec::Codec;
-use crate::copies::CopyVerdicts;
 use crate::disk::DiskGuard;
-use crate::divergence::Divergence;
-use crate::election_grace::ElectionGrace;
-use crate::fork_claims::ForkClaims;
+use crate::election::election_grace::ElectionGrace;
+use crate::election::leader_contact::{FailedCalls, LeaderCheck};
 use crate::healer::Healer;
 use crate::health::Health;
-use crate::history::History;
+use crate::history::divergence::Divergence;
+use crate::history::fork_claims::ForkClaims;
+use crate::history::landmarks::History;
+use crate::history::rollback_state::{AckTable, RollbackGuard};
+use crate::history::service_record::ServiceRecord;
 use crate::latencies::Latencies;
-use crate::leader_contact::{FailedCalls, LeaderCheck};
-use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
-use crate::member::Member;
+use crate::membership::copies::CopyVerdicts;
+use crate::membership::member::Member;
+use crate::membership::removed_members::RemovedMembers;
 use crate::peer::ClusterIdentity;
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
-use crate::read_holds::ReadHolds;
-use crate::removed_members::RemovedMembers;
+use crate::reads::leadership::SettledLeadership;
+use crate::reads::read_holds::ReadHolds;
+use crate::reads::rounds::RoundQueue;
 use crate::requests::Unavailable;
-use crate::rollback_state::{AckTable, RollbackGuard};
-use crate::rounds::RoundQueue;
-use crate::service_record::ServiceRecord;
 use crate::time::TimeProposer;
 use crate::traits::{Clock, DivergedStateStore, Entropy, MemberService, Store};
 use crate::types::{StoredMembership, TypeConfig, Vote};
@@ -71,7 +72,7 @@ pub(crate) struct Core {
     pub(crate) peers: Arc<PeerCache>,
     pub(crate) latencies: Arc<Latencies>,
     pub(crate) election_grace: Arc<ElectionGrace>,
-    /// Whether this node sends no heartbeats or entries for now: see `crate::quorum_loss`.
+    /// Whether this node sends no heartbeats or entries for now: see `crate::election::quorum_loss`.
     pub(crate) is_leader_paused: Arc<AtomicBool>,
     /// How long a member may take to answer a call that needs no disk.
     pub(crate) call_timeout: Duration,

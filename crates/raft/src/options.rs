@@ -8,7 +8,7 @@ use keystead_state::CLUSTER_VERSION;
 
 use crate::disk::DiskGuard;
 use crate::machine::SnapshotStore;
-use crate::member::Member;
+use crate::membership::member::Member;
 use crate::node_metadata::NodeMetadata;
 use crate::timings::Timings;
 use crate::traits::{

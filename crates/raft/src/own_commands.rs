@@ -1,9 +1,9 @@
 //! Keeps the commands that a leader has proposed, so that it need not decrypt and decode them again.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use keystead_state::Command;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::types::Proposal;
 
@@ -29,7 +29,7 @@ impl OwnCommands {
     }
 
     fn lock(&self) -> MutexGuard<'_, Commands> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Caches the handles used to call other members. A handle is replaced when the address changes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use keystead_types::NodeId;
+use parking_lot::Mutex;
 
-use crate::member::Member;
+use crate::membership::member::Member;
 use crate::traits::{ConnectionPurpose, Peer, Transport};
 
 /// Holds one handle for each member and [`ConnectionPurpose`].
@@ -35,7 +36,7 @@ impl PeerCache {
         member: &Member,
         link: ConnectionPurpose,
     ) -> Arc<dyn Peer> {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         if let Some(found) = cache.get(&(id, link))
             && found.address == member.address
         {

@@ -9,7 +9,7 @@ use keystead_types::{NodeId, UnixMillis};
 use prost::Message;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::member::Member;
+use crate::membership::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
 use crate::time::{ReplicatedClock, TimeProposer};

@@ -11,7 +11,7 @@ use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 use prost::{Message, Oneof};
 
-use crate::member::Member;
+use crate::membership::member::Member;
 use crate::types::{Entry, LeaderId, LogId, Membership, Proposal, StoredMembership, Vote};
 
 const VERSION: u8 = 1;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
-use crate::fork::Fork;
-use crate::landmark::Landmark;
-use crate::member::Member;
+use crate::history::fork::Fork;
+use crate::history::landmark::Landmark;
+use crate::membership::member::Member;
 use crate::types::{LogId, StoredMembership, Vote};
 
 /// The reason why a read barrier failed.

@@ -4,7 +4,7 @@
 //! key can read the log. The sender encrypts the key for one-time keys of the receiver, so even a
 //! recording of the connection with its TLS keys does not reveal the root key.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future;
@@ -27,7 +27,7 @@ impl Core {
     pub(crate) fn new_receiver_keys(&self) -> Result<Vec<u8>, NoAnswer> {
         let receiver = ReceiverKeys::generate().map_err(|error| NoAnswer(error.to_string()))?;
         let public = receiver.public_keys().to_vec();
-        *self.root_key_receiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(receiver);
+        *self.root_key_receiver.lock() = Some(receiver);
         Ok(public)
     }
 
@@ -37,7 +37,7 @@ impl Core {
         &self,
         next: NextRootKey,
     ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
-        let receiver = self.root_key_receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let receiver = self.root_key_receiver.lock().take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
         let opened = receiver.decrypt(&self.root_key_aad_for(self.node_id), &next.encrypted_key);
         let root = opened.and_then(|bytes| RootKey::decode(&bytes));

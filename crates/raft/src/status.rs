@@ -6,10 +6,10 @@ use keystead_types::{Incarnation, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
-use crate::divergence::Comparison;
-use crate::fork::Fork;
 use crate::healing::HUNG_DISK_AFTER;
-use crate::member::Member;
+use crate::history::divergence::Comparison;
+use crate::history::fork::Fork;
+use crate::membership::member::Member;
 use crate::node::Node;
 use crate::peer::ClusterIdentity;
 

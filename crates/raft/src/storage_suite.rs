@@ -1,12 +1,13 @@
 //! Runs openraft's storage test suite on every store.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use keystead_crypto::keyring::{Keyring, RootKey};
 use keystead_types::ClusterId;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::codec::Codec;
@@ -49,7 +50,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
             StoreKind::Simulated => Arc::new(SimStore::new()),
             StoreKind::SimulatedWithFlusherThread => Arc::new(SimStore::blocking()),
         };
-        self.opened.lock().unwrap().push(Arc::downgrade(&store));
+        self.opened.lock().push(Arc::downgrade(&store));
         let snapshots = match self.kind {
             StoreKind::Rocks => SnapshotStore::open_dir(&folder.path().join("snapshots")).unwrap(),
             _ => SnapshotStore::in_memory(),
@@ -74,7 +75,7 @@ async fn suite_passes_on_rocksdb() {
     Suite::test_all(builder).await.unwrap();
     // A flusher thread holds its store for a moment after the `LogStore` is dropped. Wait until all
     // stores are released, because a database that is still open at exit may crash the process.
-    let is_open = || opened.lock().unwrap().iter().any(|store| store.strong_count() > 0);
+    let is_open = || opened.lock().iter().any(|store| store.strong_count() > 0);
     for _ in 0..1000 {
         if !is_open() {
             break;

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
-use crate::disk_verdict::DiskVerdict;
+use crate::history::disk_verdict::DiskVerdict;
 use crate::log;
 use crate::machine::offline::{Doubts, StoredState, known_members, replay_entry};
 use crate::node::Node;

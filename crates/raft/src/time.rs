@@ -11,11 +11,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keystead_state::{ClockLeap, View};
 use keystead_types::{NodeId, UnixMillis};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// How much more than the elapsed monotonic time one proposal may advance the replicated clock.
@@ -163,8 +163,7 @@ impl TimeProposer {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Ignore poisoning: a panic under the lock cannot leave a time without its instant.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

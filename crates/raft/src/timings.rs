@@ -9,7 +9,7 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 ///
 /// Each heartbeat gives the leader a lease of `election_timeout_max`. When that has ended, a follower
 /// waits for a random time between the two election timeouts, and then stands for election.
-/// `crate::election_grace` gives that election more time if it needs it.
+/// `crate::election::election_grace` gives that election more time if it needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
     pub heartbeat_interval: Duration,
@@ -79,7 +79,7 @@ impl Timings {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.trailing_entries,
             enable_pre_vote: Some(true),
-            // `crate::quorum_loss` takes the place of this.
+            // `crate::election::quorum_loss` takes the place of this.
             quorum_loss_probe_interval: None,
             // A restarted leader must be elected again before it leads.
             enable_leader_restore: Some(false),

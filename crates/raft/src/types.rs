@@ -20,7 +20,7 @@ openraft::declare_raft_types!(
         D = Proposal,
         R = EntryOutcome,
         NodeId = u64,
-        Node = crate::member::Member,
+        Node = crate::membership::member::Member,
         AsyncRuntime = Runtime,
 );
 
@@ -33,7 +33,7 @@ pub type Vote = alias::VoteOf<TypeConfig>;
 pub type Entry = alias::EntryOf<TypeConfig>;
 
 /// The voters and learners of a cluster.
-pub type Membership = openraft::Membership<u64, crate::member::Member>;
+pub type Membership = openraft::Membership<u64, crate::membership::member::Member>;
 
 /// A membership, and the id of the log entry that introduced it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;

@@ -234,7 +234,7 @@ impl Survey {
         }
         if !replayed.needed_seals.is_empty() {
             self.unread.push(archive.unread(Problem::Locked(format!(
-                "its end needs a seal from after `root rotate`: {}",
+                "its end needs a seal from after `root-key rotate`: {}",
                 replayed.needed_seals.join(" or ")
             ))));
         }
@@ -261,7 +261,7 @@ impl Survey {
     }
 }
 
-/// Tries the newest seals first. An earlier one opens the archive up to the next `root rotate`.
+/// Tries the newest seals first. An earlier one opens the archive up to the next `root-key rotate`.
 async fn open_root_key(
     archive: &ListedArchive,
     root_keys: &mut dyn RootKeys,

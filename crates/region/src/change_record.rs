@@ -1,13 +1,14 @@
 //! Puts audit records into commands, so that a record commits with its change.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use keystead_audit::{Commit, Event, EventType};
 use keystead_state::Outcome;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{CommandAudit, CredentialLink, LinkKind};
 use keystead_types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 
 tokio::task_local! {
     /// The record of the operator's call that the current task serves.
@@ -26,7 +27,7 @@ impl ChangeRecord {
     }
 
     pub fn event(&self) -> MutexGuard<'_, Event> {
-        self.event.lock().unwrap_or_else(PoisonError::into_inner)
+        self.event.lock()
     }
 
     /// Lets the commands that carry this record pass dual control.

@@ -1,10 +1,10 @@
 //! Fault injection: delays and errors that test suites request. Only development nodes support it.
 
 use std::num::NonZeroU32;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keystead_api::{Error, ErrorCode, messages};
+use parking_lot::{Mutex, MutexGuard};
 
 /// A delay or an error that is injected before a request is executed.
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +23,7 @@ pub struct Faults(Mutex<Vec<Fault>>);
 
 impl Faults {
     pub fn lock(&self) -> MutexGuard<'_, Vec<Fault>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Delays or fails a request according to the oldest fault that matches `operation`.

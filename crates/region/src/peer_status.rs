@@ -1,11 +1,14 @@
 //! Tracks which peer Regions have responded to this process.
 
-use crate::clock;
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
 use keystead_state::{Key, View};
 use keystead_types::{Region, UnixMillis};
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::clock;
 
 /// The last known status of a peer Region.
 #[derive(Debug, Clone, Default)]
@@ -122,6 +125,6 @@ impl PeerTracker {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Region, PeerStatus>> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 }

@@ -1,7 +1,5 @@
 //! Proposes the commands of a Region, with their audit records.
 
-use std::sync::{MutexGuard, PoisonError};
-
 use futures::future::BoxFuture;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{AsText, Commit, Event, key_event, random_event_id};
@@ -13,6 +11,7 @@ use keystead_state::{
     may_cause_key_events, required_version,
 };
 use keystead_types::{AccountId, ChangeOutcome};
+use parking_lot::MutexGuard;
 
 use crate::change_record::ChangeRecord;
 use crate::error::RegionError;
@@ -126,7 +125,7 @@ impl RegionServer {
     }
 
     fn lock_unreplicated(&self) -> MutexGuard<'_, Vec<Event>> {
-        self.unreplicated_events.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unreplicated_events.lock()
     }
 
     /// Returns the View and the result that `command` would give if it were applied to `view` now.

@@ -1,7 +1,7 @@
 //! One Region: its Raft node, keyring, caches and settings. A process may serve several Regions,
 //! which share nothing.
 
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ use keystead_oidc::Issuers;
 use keystead_raft::{Node, Unavailable};
 use keystead_state::{AccessKey, Command, Key, Outcome, View};
 use keystead_types::{AccountId, ChangeOutcome, KeyArn, Region};
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use crate::faults::Faults;
@@ -78,7 +79,7 @@ pub struct RequestSettings {
     pub development: Option<DevSettings>,
 }
 
-/// The settings of a node that `keystead report` asks about.
+/// The settings of a node that `keystead cluster report` asks about.
 #[derive(Default)]
 pub struct Deployment {
     pub has_tls: bool,

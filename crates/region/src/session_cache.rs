@@ -3,13 +3,14 @@
 //! The cache admits no caller. Each request still proves its secret, and checks the session in its View.
 
 use std::any::Any;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use keystead_api::{Error, messages};
 use keystead_crypto::memory::LockedBytes;
 use keystead_crypto::{Key32, constant_time_eq};
 use keystead_sigv4::SigningKey;
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
@@ -112,7 +113,7 @@ impl DecryptedToken {
         &self,
         scope @ [date, region, service]: [&str; 3],
     ) -> Result<SigningKey, Error> {
-        let mut latest = self.signing_key.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.signing_key.lock();
         if let Some((_, key)) = latest.as_ref().filter(|(known, _)| *known == scope) {
             return Ok(SigningKey::from_bytes(key.expose()));
         }

@@ -1,6 +1,6 @@
 //! Repeats the changes of IAM in all Regions of a development node. See [`SharedIam`].
 
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use keystead_api::Error;
 use keystead_state::Command;
@@ -12,10 +12,7 @@ use crate::region::{AppliedCommand, RegionServer, SharedIam};
 impl SharedIam {
     /// Adds a new, empty Region. The first one is the home Region.
     pub async fn add_region(&self, region: &Arc<RegionServer>) -> Result<(), Error> {
-        self.region_names
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(region.name().clone());
+        self.region_names.lock().push(region.name().clone());
         if self.home.set(Arc::downgrade(region)).is_ok() {
             return Ok(());
         }
@@ -28,7 +25,7 @@ impl SharedIam {
     }
 
     pub fn serves(&self, region: &str) -> bool {
-        let names = self.region_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.region_names.lock();
         names.iter().any(|name| name.as_str() == region)
     }
 

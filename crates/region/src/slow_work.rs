@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, available_parallelism};
 
 use keystead_api::{Error, messages};
 use keystead_crypto::fips;
 use keystead_types::AccountId;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{getpriority_process, setpriority_process};
 use tokio::sync::oneshot;
 use tokio::task::{block_in_place, spawn_blocking};
@@ -114,7 +115,7 @@ impl Workers {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -86,7 +86,7 @@ impl RegionServer {
                 }),
             };
             let text = "No storage location of the archive takes new key material. This attempt changed \
-                        nothing. An operator finds the cause with `keystead backup schedule`, and in \
+                        nothing. An operator finds the cause with `keystead backup status`, and in \
                         the logs of the nodes.";
             is_available.then_some(()).ok_or_else(|| retryable(text.to_owned()))
         })
@@ -130,7 +130,7 @@ impl RegionServer {
         let text = format!(
             "The change was made, but no storage location of the archive has taken its key material yet. That \
              material serves no request until one has.{key} An operator finds the cause with \
-             `keystead backup schedule`."
+             `keystead backup status`."
         );
         retryable(text).with_outcome(ChangeOutcome::Done)
     }

@@ -4,13 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, Hash};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use foldhash::HashMap;
 use foldhash::quality::RandomState;
 use keystead_state::limits::{KEY_USES_PER_COMMAND, MAX_KEY_USE_SKEW_MS};
 use keystead_state::{IdentityUse, KeyUse, View};
 use keystead_types::{KeyId, UnixMillis};
+use parking_lot::{Mutex, MutexGuard};
 
 /// The number of shards. Each has its own lock, which is held only for map operations.
 const SHARDS: usize = 64;
@@ -161,7 +162,7 @@ impl<U: ResourceUse> UsageTracker<U> {
 
 fn lock<T>(shard: &Mutex<T>) -> MutexGuard<'_, T> {
     // A panic while the lock is held cannot leave a use half recorded.
-    shard.lock().unwrap_or_else(PoisonError::into_inner)
+    shard.lock()
 }
 
 #[cfg(test)]

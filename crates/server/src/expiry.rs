@@ -29,27 +29,27 @@ pub struct NodeCertificates {
 
 impl NodeCertificates {
     /// Returns each certificate once, earliest expiry first. Two listeners may share a file.
-    pub(crate) fn all(&self) -> BTreeSet<Validity> {
+    pub fn all(&self) -> BTreeSet<Validity> {
         let served = self.served.iter().flat_map(ServedChain::validities);
         served.chain(self.trusted.iter().cloned()).collect()
     }
 
     /// A listener knows only the installed file, even while it presents a renewal.
-    pub(crate) fn with_actual_file(&self, mut one: Validity) -> Validity {
+    pub fn with_actual_file(&self, mut one: Validity) -> Validity {
         if let Some(file) = self.renewal.as_ref().and_then(|it| it.renewed_file_of(&one)) {
             one.file = file;
         }
         one
     }
 
-    pub(crate) fn expiring(&self) -> Vec<Expiry> {
+    pub fn expiring(&self) -> Vec<Expiry> {
         let now = clock::now();
         let due = self.all().into_iter().filter(|one| one.expires_soon(now));
         due.map(|one| describe_certificate(self.with_actual_file(one))).collect()
     }
 
     /// Returns when the first CA of each file expires, or `None` for a file without a CA.
-    pub(crate) fn first_ca_expiries(&self) -> BTreeMap<PathBuf, Option<UnixMillis>> {
+    pub fn first_ca_expiries(&self) -> BTreeMap<PathBuf, Option<UnixMillis>> {
         let mut files = BTreeMap::<_, Option<_>>::new();
         for certificate in self.all() {
             let first = files.entry(certificate.file).or_default();
@@ -72,7 +72,7 @@ fn describe_certificate(certificate: Validity) -> Expiry {
 }
 
 /// Returns up to `limit` keys whose imported material expires soon, earliest first.
-pub(crate) fn expiring_material(region: &RegionServer, limit: usize) -> Vec<Expiry> {
+pub fn expiring_material(region: &RegionServer, limit: usize) -> Vec<Expiry> {
     let view = region.view();
     let horizon = clock::now().max(view.clock()).plus(MATERIAL_NOTICE_MS);
     let describe = |key: &Key| {
@@ -86,12 +86,12 @@ pub(crate) fn expiring_material(region: &RegionServer, limit: usize) -> Vec<Expi
     keys_expiring_by(&view, horizon).take(limit).filter_map(describe).collect()
 }
 
-pub(crate) fn first_material_expiry(view: &View) -> Option<UnixMillis> {
+pub fn first_material_expiry(view: &View) -> Option<UnixMillis> {
     keys_expiring_by(view, UnixMillis(u64::MAX)).next()?.next_expiry()
 }
 
 /// Leaves out keys that are pending deletion: they accept no import, so a warning could not be ended.
-pub(crate) fn keys_expiring_by(view: &View, time: UnixMillis) -> impl Iterator<Item = &Key> {
+pub fn keys_expiring_by(view: &View, time: UnixMillis) -> impl Iterator<Item = &Key> {
     let keys = view.keys_with_expired_material(time).filter_map(|id| view.key(&id));
     keys.map(|key| &**key).filter(|key| !is_pending_deletion(key))
 }

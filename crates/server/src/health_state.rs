@@ -1,11 +1,12 @@
 //! What a node remembers between two looks at its health. The module `health` works on it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use keystead_health::{Finding, Journal, Trends};
 use keystead_types::{AccountId, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 
 #[derive(Default)]
 pub(crate) struct HealthState {
@@ -57,12 +58,12 @@ pub(crate) struct ProbeResult {
 
 impl HealthState {
     pub(crate) fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock()
     }
 }
 
 impl ProbeGroup {
     pub(crate) fn result(&self) -> MutexGuard<'_, ProbeResult> {
-        self.result.lock().unwrap_or_else(PoisonError::into_inner)
+        self.result.lock()
     }
 }

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
 use keystead_state::View;
 use keystead_state::proto::KmipClientRecord;
 use keystead_types::{UnixMillis, lower_hex};
+use parking_lot::{Mutex, MutexGuard};
 
 const FILE_NAME: &str = "kmip-expiries.json";
 
@@ -57,13 +57,10 @@ impl KmipExpiries {
         if current == saved {
             return Ok(());
         }
-        let draft = path.with_extension("new");
-        fs::write(&draft, serde_json::to_vec(&current)?)?;
-        fs::File::open(&draft)?.sync_all()?;
-        fs::rename(draft, path)
+        keystead_atomic_file::replace(&path, &serde_json::to_vec(&current)?)
     }
 
     fn dates(&self) -> MutexGuard<'_, Dates> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -12,6 +12,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_net::accept::next_tcp;
 use keystead_net::slots::Slots;
 use keystead_region::clock;
 use keystead_telemetry::{Metrics, history};
@@ -58,10 +59,7 @@ impl MonitoringPort {
             let address = listener.local_addr().unwrap_or_else(|_| ([0; 4], 0).into());
             let slots = Slots::new(address, 0, MAX_CONNECTIONS);
             loop {
-                let Ok((stream, peer)) = listener.accept().await else {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                    continue;
-                };
+                let (stream, peer) = next_tcp(&listener).await;
                 let (port, slot) = (self.clone(), slots.take(peer.ip().to_canonical()));
                 tokio::spawn(async move {
                     tokio::select! {

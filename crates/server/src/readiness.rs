@@ -33,16 +33,16 @@ pub struct Readiness {
     healing_obstacle: watch::Sender<Option<String>>,
     unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
-    pub(crate) certificates: NodeCertificates,
-    pub(crate) transit: Option<Mounts>,
+    pub certificates: NodeCertificates,
+    pub transit: Option<Mounts>,
     draining: watch::Sender<bool>,
     /// When a client last fetched the metrics.
-    pub(crate) last_scrape: watch::Sender<Option<Instant>>,
+    pub last_scrape: watch::Sender<Option<Instant>>,
     pub(crate) health: HealthState,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NotReady {
+pub enum NotReady {
     #[error("starting")]
     Starting,
     #[error("sealed")]
@@ -119,20 +119,20 @@ impl Readiness {
     }
 
     /// Returns the served Regions, or `None` while the process is starting or sealed.
-    pub(crate) fn regions(&self) -> Option<&[Arc<ServedRegion>]> {
+    pub fn regions(&self) -> Option<&[Arc<ServedRegion>]> {
         self.regions.get().map(Vec::as_slice)
     }
 
-    pub(crate) fn audit(&self) -> Option<&AuditTrail> {
+    pub fn audit(&self) -> Option<&AuditTrail> {
         self.audit.as_deref()
     }
 
-    pub(crate) fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
+    pub fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
         self.unseal_gate.as_ref()
     }
 
     /// Returns why the process serves no Regions yet: it is sealed or starting.
-    pub(crate) fn not_started_reason(&self) -> NotReady {
+    pub fn not_started_reason(&self) -> NotReady {
         match &self.unseal_gate {
             Some(unsealer) if unsealer.is_awaiting_unseal() => NotReady::Sealed,
             _ => NotReady::Starting,
@@ -160,7 +160,7 @@ impl Readiness {
     }
 
     /// Checks whether the process is ready, and updates the gauge `keystead_ready`.
-    pub(crate) async fn check(&self) -> Result<(), NotReady> {
+    pub async fn check(&self) -> Result<(), NotReady> {
         let checked = self.probe().await;
         metrics::gauge!("keystead_ready").set(u8::from(checked.is_ok()));
         self.health.notes().not_ready = checked.as_ref().err().map(|why| FailedCheck {
@@ -236,7 +236,7 @@ impl Readiness {
 
     /// Streams the current readiness and each change. The stream ends when the process drains, so
     /// that watchers do not delay shutdown.
-    pub(crate) fn watch(self: Arc<Self>) -> impl Stream<Item = bool> + Send + use<> {
+    pub fn watch(self: Arc<Self>) -> impl Stream<Item = bool> + Send + use<> {
         unfold((self, None), |(readiness, reported)| async move {
             let ready = readiness.wait_for_change(reported).await?;
             Some((ready, (readiness, Some(ready))))

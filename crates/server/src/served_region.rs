@@ -41,9 +41,9 @@ pub struct ServedRegion {
     pub(crate) kmip_expiries: KmipExpiries,
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
-    pub(crate) preview_adoption: Option<AdoptionPreview>,
-    pub(crate) maintenance: MaintenanceSettings,
-    pub(crate) prepared_seal_changes: PreparedChanges,
+    pub preview_adoption: Option<AdoptionPreview>,
+    pub maintenance: MaintenanceSettings,
+    pub prepared_seal_changes: PreparedChanges,
 }
 
 impl ServedRegion {

@@ -15,7 +15,7 @@ use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resour
 use keystead_api::{Error, ErrorCode, Wire, messages};
 use keystead_audit::{Event, Parameters};
 use keystead_kmip::import::{self, Imported};
-use keystead_kmip::ttlv::Item;
+use keystead_kmip_wire::ttlv::Item;
 use keystead_net::pinned_certificates;
 use keystead_policy::{Action, action};
 use keystead_region::throttle::Class;

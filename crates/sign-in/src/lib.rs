@@ -11,6 +11,7 @@ mod code_flow;
 mod failure;
 mod id_token;
 mod provider;
+mod public_url;
 mod session;
 
 pub use application::Application;
@@ -19,4 +20,5 @@ pub use code_flow::{Attempt, Callback};
 pub use failure::{Cause, Failure};
 pub use id_token::IdToken;
 pub use provider::{Provider, Tokens};
+pub use public_url::{CALLBACK_PATH, PublicUrl};
 pub use session::Session;

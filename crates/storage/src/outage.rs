@@ -3,9 +3,9 @@
 //! All tasks wait in one queue, so whichever request comes next finds out whether the bucket is back.
 //! Its answer releases the others at once.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 /// The longest pause between two requests, and so the longest that a node overlooks the bucket's return.
@@ -68,6 +68,6 @@ impl Outage {
     }
 
     fn failures(&self) -> MutexGuard<'_, Option<Failures>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failures.lock()
     }
 }

@@ -5,9 +5,10 @@
 //! lanes wait in one queue, which lets one pass in five seconds. A success clears its lane.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::driver::Operation;
@@ -93,7 +94,7 @@ impl Pace {
     pub fn of_bucket(location: &S3Location) -> Arc<Self> {
         static BUCKETS: Mutex<BTreeMap<String, Arc<Pace>>> = Mutex::new(BTreeMap::new());
         let endpoint = location.endpoint.as_deref().unwrap_or_default().trim_end_matches('/');
-        let mut buckets = BUCKETS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = BUCKETS.lock();
         Arc::clone(buckets.entry(format!("{endpoint}/{}", location.bucket)).or_default())
     }
 
@@ -192,6 +193,6 @@ impl Pace {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -6,11 +6,8 @@
 
 pub mod action;
 mod cryptography;
-mod exact_json;
-pub mod kv_limits;
 mod scope;
 
 pub use cryptography::{Fetched, MAX_SECRET_BYTES, Use};
-pub use exact_json::ExactJson;
 pub use keystead_state::kv::KV_VERSION_MARK;
 pub use scope::{CONTEXT_KEY, EVENT_SOURCE, Scope, Services, Step, update_of};

@@ -195,7 +195,7 @@ impl<'a> Scope<'a> {
         }
         self.services.region.wait_for_archive(index).await.map_err(|_| {
             let text = "A stored key is not in the archive yet. An operator finds the cause with \
-                        `keystead backup schedule`.";
+                        `keystead backup status`.";
             Error::new(ErrorCode::DependencyTimeoutException, text)
         })
     }

@@ -1,7 +1,8 @@
 //! Keeps the last hour of this process's main metrics, for the console.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::buckets::BOUNDS;
 
@@ -26,12 +27,12 @@ pub struct Sample {
 
 /// Returns the samples, oldest first.
 pub fn samples() -> Vec<Sample> {
-    HISTORY.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    HISTORY.lock().iter().cloned().collect()
 }
 
 /// Takes a sample of metrics in Prometheus's text format, if the next one is due.
 pub fn sample_if_due(time_ms: u64, render: impl FnOnce() -> String) {
-    let mut history = HISTORY.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut history = HISTORY.lock();
     history.retain(|old| time_ms.checked_sub(old.time_ms).is_some_and(|age| age <= KEPT_MS));
     if history.back().is_none_or(|last| time_ms - last.time_ms >= INTERVAL_MS) {
         history.push_back(Sample::parse(time_ms, &render()));

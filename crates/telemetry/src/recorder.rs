@@ -4,14 +4,15 @@
 //! `metrics-exporter-opentelemetry` creates a new instrument and loses the value, so we avoid it.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metrics::{
     Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
 };
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::buckets;
 
@@ -135,6 +136,5 @@ impl HistogramFn for LabelledHistogram {
 }
 
 fn lock<T>(map: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Ignore poisoning: a panic cannot leave an entry half written.
-    map.lock().unwrap_or_else(PoisonError::into_inner)
+    map.lock()
 }

@@ -3,9 +3,9 @@
 //! Vault's operators choose the path of each method, so the parameters select the method here.
 
 use keystead_access::credentials::Credentials;
-use keystead_access::token_proof;
 use keystead_api::messages;
 use keystead_api::query::{self, FaultCode, Params, ResponseFormat};
+use keystead_crypto::bearer_token;
 use keystead_iam::CERTIFICATE_SESSION_SECONDS;
 use keystead_iam::service::SIGN_IN;
 use keystead_net::client_certificate::CertIdentity;
@@ -72,7 +72,7 @@ pub(crate) async fn log_in(call: &Call<'_>, method: Method, path: &str) -> Resul
     let reply = invoke(call, login).await?;
     let text = |name| reply["Credentials"][name].as_str().ok_or_else(messages::internal);
     let (session_token, secret) = (text("SessionToken")?, text("SecretAccessKey")?);
-    let bearer_token = &token_proof::bearer_token(session_token, secret);
+    let bearer_token = &bearer_token::of_session(session_token, secret);
     tokens::login::issue(call, tokens::login::Login { path, used_certificate, view, bearer_token })
         .await
 }

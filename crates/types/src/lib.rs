@@ -10,6 +10,7 @@ mod change_outcome;
 mod credential;
 mod iam;
 mod ids;
+pub mod kv_limits;
 mod network;
 mod oidc;
 mod principal;

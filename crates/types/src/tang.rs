@@ -1,5 +1,5 @@
 //! The names by which nodes, the Tang gateway and its commands find the keys of a machine.
-//! `docs/adr/0015-tang-is-a-gateway.md` gives the reasons.
+//! `contributing/decisions.md#15-tang-is-a-gateway` gives the reasons.
 
 use std::fmt;
 use std::net::IpAddr;

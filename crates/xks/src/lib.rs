@@ -1,5 +1,5 @@
 //! The messages, limits and errors of version 1 of AWS's External Key Store (XKS) Proxy API. Nodes
-//! are clients of this API, and `keystead xks` is a server.
+//! are clients of this API, and `keystead xks serve` is a server.
 
 #![forbid(unsafe_code)]
 

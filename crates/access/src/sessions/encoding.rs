@@ -1,4 +1,4 @@
-//! The binary encoding of a session inside its token (`docs/internals/cryptography.md`).
+//! The binary encoding of a session inside its token (`docs/guarantees/cryptography.md`).
 //!
 //! Numbers are big-endian. Strings are `u16 length ‖ UTF-8`, lists `u8 count ‖ items`. Each session
 //! has exactly one encoding, and trailing bytes are rejected.

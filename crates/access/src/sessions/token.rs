@@ -1,7 +1,7 @@
 //! Session tokens and the credentials that belong to them.
 //!
 //! A token is the encrypted session in base64url (purpose "token" in
-//! `docs/internals/cryptography.md`). The access key id is derived from the session id, and the
+//! `docs/guarantees/cryptography.md`). The access key id is derived from the session id, and the
 //! secret access key from the ciphertext. So neither is stored, and neither works with another
 //! token.
 

@@ -34,7 +34,7 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
         causes.push(format!(
             "{} does not accept your renewed certificate. A restore may have lost the renewal, \
              a wrong clock may have dated it, or the CA for operators was replaced. Write a new \
-             profile from the recovery kit; see docs/operate/renewal.md#if-a-profile-has-expired",
+             profile from the recovery kit; see docs/operate/certificates.md#if-a-profile-has-expired",
             node.address
         ));
     }

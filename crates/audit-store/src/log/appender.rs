@@ -6,16 +6,17 @@ use std::io::{self, Write};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use keystead_crypto::random;
 use keystead_types::lower_hex;
+use parking_lot::Mutex;
 
 use super::{Boundary, LogName};
 use crate::blocks::BlockTable;
 use crate::change_id::ChangeId;
-use crate::files::{self, lock, private_file, unless_missing};
+use crate::files::{self, private_file, unless_missing};
 use crate::journal::{Entry, Header, to_line};
 use crate::merkle::{Fingerprint, Hash, Leaf, Tree};
 use crate::note::Checkpoint;
@@ -59,13 +60,13 @@ impl SegmentWriter {
     }
 
     pub fn sync(&self) -> io::Result<()> {
-        let mut is_created = lock(&self.is_created_on_disk);
+        let mut is_created = self.is_created_on_disk.lock();
         if !*is_created {
             let path = self.segment.files.journal();
             self.journal.sync_data()?;
             // The directory of the log may be new, too.
             for named in path.ancestors().take(2) {
-                unless_missing(files::sync_parent(named))?;
+                unless_missing(keystead_atomic_file::sync_folder_of(named))?;
             }
             *is_created = true;
         }

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::change_id::ChangeId;
-use crate::files::lock;
 use crate::merkle::Leaf;
 use crate::note::{Checkpoint, Extensions, Signer};
 use crate::record::time_of;
@@ -88,7 +88,7 @@ impl Log {
         }
         let last = segments.keys().next_back().copied().unwrap_or_default();
         let appender = Mutex::new(Appender::new(name, last, segment_bytes)?);
-        let origin = Mutex::new(lock(&appender).origin.clone());
+        let origin = Mutex::new(appender.lock().origin.clone());
         Ok(Self {
             name,
             dir,
@@ -102,9 +102,9 @@ impl Log {
     /// Continues the tree of the last segment. Returns the numbers of the records that no signed
     /// checkpoint covers.
     pub(crate) fn resume(&self) -> io::Result<Range<u64>> {
-        let mut appender = lock(&self.appender);
+        let mut appender = self.appender.lock();
         recovery::resume(&mut appender, &self.segments())
-            .inspect(|_| lock(&self.origin).clone_from(&appender.origin))
+            .inspect(|_| self.origin.lock().clone_from(&appender.origin))
     }
 
     /// Appends whole lines, or nothing if that fails. `change` is the last replicated change that
@@ -120,7 +120,7 @@ impl Log {
         known: &[Leaf],
         change: Option<ChangeId>,
     ) -> io::Result<()> {
-        let mut appender = lock(&self.appender);
+        let mut appender = self.appender.lock();
         if !lines.is_empty() {
             self.open_segment(&mut appender, time_of(lines))?;
             appender.append(lines, known)?;
@@ -132,7 +132,7 @@ impl Log {
 
     /// Appends lines that the node has found in a file without a signature.
     pub fn adopt(&self, lines: &[u8]) -> io::Result<()> {
-        let mut appender = lock(&self.appender);
+        let mut appender = self.appender.lock();
         if !lines.is_empty() {
             self.open_segment(&mut appender, time_of(lines))?;
             let start = appender.tree.size;
@@ -145,60 +145,60 @@ impl Log {
 
     /// Returns the origin of the tree to which the log appends.
     pub fn origin(&self) -> String {
-        lock(&self.origin).clone()
+        self.origin.lock().clone()
     }
 
     /// Checks that the log has a segment to append to, and starts one if not. `now` is in seconds.
     pub fn prepare(&self, now: u64) -> io::Result<()> {
-        self.open_segment(&mut lock(&self.appender), Some(now))
+        self.open_segment(&mut self.appender.lock(), Some(now))
     }
 
     fn open_segment(&self, appender: &mut Appender, time: Option<u64>) -> io::Result<()> {
         appender.close_if_disturbed();
         if let Some(segment) = appender.open_unless_open(&self.dir, time.unwrap_or_default())? {
-            lock(&self.segments).insert(segment.files.sequence, segment);
+            self.segments.lock().insert(segment.files.sequence, segment);
         }
         Ok(())
     }
 
     /// Returns the origin and the first record of the block that still takes records.
     pub fn growing_block(&self) -> Option<(String, u64)> {
-        let segment = lock(&self.segments).values().next_back()?.clone();
+        let segment = self.segments.lock().values().next_back()?.clone();
         let contents = segment.contents();
         let block = contents.plain.as_ref().filter(|_| !contents.is_finished)?.0.last()?;
         Some((segment.origin.clone(), contents.end.saturating_sub(block.records)))
     }
 
     pub fn last_change(&self) -> Option<ChangeId> {
-        lock(&self.appender).last_change
+        self.appender.lock().last_change
     }
 
     /// Puts all appended records on disk. Appends go on meanwhile.
     pub fn sync(&self) -> io::Result<()> {
-        let unsynced = lock(&self.appender).unfinished();
+        let unsynced = self.appender.lock().unfinished();
         unsynced.iter().try_for_each(|writer| writer.sync())
     }
 
     /// Ends the open segment if it has a record from before `time`.
     pub(crate) fn close_if_older(&self, time: u64) {
-        lock(&self.appender).close_if_older(time);
+        self.appender.lock().close_if_older(time);
     }
 
     /// Ends the open segment if its records take more than `bytes`.
     pub(crate) fn close_if_larger(&self, bytes: u64) {
-        lock(&self.appender).close_if_larger(bytes);
+        self.appender.lock().close_if_larger(bytes);
     }
 
     pub(crate) fn has_closed_unfinished_segment(&self) -> bool {
-        !lock(&self.appender).queue.is_empty()
+        !self.appender.lock().queue.is_empty()
     }
 
     /// Writes the state of the tree to the journal, signed if there is a signer. Returns how far
     /// the journals now reach.
     pub(crate) fn checkpoint(&self, signer: Option<&Signer>, closes: bool) -> io::Result<Boundary> {
-        let _in_order = lock(&self.journaling);
+        let _in_order = self.journaling.lock();
         let (origin, boundary, count) = {
-            let mut appender = lock(&self.appender);
+            let mut appender = self.appender.lock();
             appender.close_if_disturbed();
             let needs_signature = signer.is_some() && appender.has_unsigned_records();
             if needs_signature && !appender.has_queued_end() {
@@ -208,18 +208,18 @@ impl Log {
             (appender.origin.clone(), appender.boundary(), appender.queue.len())
         };
         for _ in 0..count {
-            let Some(mut queued) = lock(&self.appender).queue.front().cloned() else { break };
+            let Some(mut queued) = self.appender.lock().queue.front().cloned() else { break };
             let checkpoint = Checkpoint::of_tree(&origin, &queued.entry.tree);
             if queued.is_own && queued.writer.segment.origin == origin {
                 let span = queued.writer.segment.contents().span;
                 let times = (queued.entry.closed && !span.is_empty()).then_some(span);
-                let mut adopted = lock(&self.appender).adopted.clone();
+                let mut adopted = self.appender.lock().adopted.clone();
                 adopted.retain(|records| records.start < checkpoint.size);
                 let text = checkpoint.text() + &Extensions { times, adopted }.text();
                 queued.entry.checkpoint = signer.map(|signer| signer.sign(&text)).transpose()?;
             }
             queued.writer.write_entry(&queued.entry)?;
-            let mut appender = lock(&self.appender);
+            let mut appender = self.appender.lock();
             appender.queue.pop_front();
             if let Some(note) = queued.entry.checkpoint {
                 let named = appender.adopted.partition_point(|one| one.end <= checkpoint.size);
@@ -246,7 +246,7 @@ impl Log {
         now: u64,
         signer: Option<&Signer>,
     ) -> io::Result<()> {
-        if lock(&self.appender).signed_segment > segment.files.sequence {
+        if self.appender.lock().signed_segment > segment.files.sequence {
             return Ok(());
         }
         self.write_entry(now, signer)
@@ -254,7 +254,7 @@ impl Log {
 
     /// Writes an entry even if there is no new record.
     pub(crate) fn write_entry(&self, now: u64, signer: Option<&Signer>) -> io::Result<()> {
-        let mut appender = lock(&self.appender);
+        let mut appender = self.appender.lock();
         self.open_segment(&mut appender, Some(now))?;
         appender.queue_entry(true, false);
         drop(appender);
@@ -268,7 +268,7 @@ impl Log {
         is_signed: impl Fn(&str) -> bool,
         anchors: &[Checkpoint],
     ) -> io::Result<bool> {
-        let mut appender = lock(&self.appender);
+        let mut appender = self.appender.lock();
         let anchor = anchors.iter().find(|anchor| anchor.origin == appender.origin);
         let is_trusted = match &appender.last_signed {
             None => anchor.is_none(),
@@ -281,19 +281,19 @@ impl Log {
         };
         if !is_trusted {
             appender.start_tree(self.name)?;
-            lock(&self.origin).clone_from(&appender.origin);
+            self.origin.lock().clone_from(&appender.origin);
         }
         Ok(!is_trusted)
     }
 
     /// Returns the latest signed checkpoint.
     pub(crate) fn last_signed(&self) -> Option<(Checkpoint, String)> {
-        lock(&self.appender).last_signed.clone()
+        self.appender.lock().last_signed.clone()
     }
 
     /// Returns the segments, oldest first.
     pub(crate) fn segments(&self) -> Vec<Arc<Segment>> {
-        lock(&self.segments).values().cloned().collect()
+        self.segments.lock().values().cloned().collect()
     }
 
     /// Returns the segments that may be packed or dropped, and that count for the size limit.
@@ -306,6 +306,6 @@ impl Log {
     /// Takes a segment out of the log. The caller then moves or removes its files.
     pub(crate) fn forget(&self, segment: &Segment) {
         segment.contents().is_removed = true;
-        lock(&self.segments).remove(&segment.files.sequence);
+        self.segments.lock().remove(&segment.files.sequence);
     }
 }

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::Store;
 use crate::blocks::Span;
 use crate::change_id::ChangeId;
-use crate::files::lock;
 use crate::integrity;
 use crate::journal::{Entry, Journal};
 use crate::log::LogName;
@@ -106,7 +105,7 @@ impl Store {
         if !self.list_changes(Instant::now() + LISTING_TIME) {
             return Err(io::Error::other("it is still reading its changes"));
         }
-        let (_alone, inherited) = (lock(&self.maintenance), self.inherited());
+        let (_alone, inherited) = (self.maintenance.lock(), self.inherited());
         let signer =
             self.signer().ok_or_else(|| io::Error::other("it does not sign its trail yet"))?;
         let first_run = |segment: Arc<Segment>| {

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use super::maintenance::Round;
 use super::{Incident, SEGMENTS_PER_STORE, Store};
-use crate::files::lock;
 use crate::log::{Log, LogName};
 use crate::note::{Signer, Verifier};
 use crate::retention::{DropReason, Dropped};
@@ -105,10 +104,10 @@ impl Store {
         }
         let run = segment.run();
         if !run.numbers.is_empty() {
-            let mut note = lock(&self.drop_note).clone();
+            let mut note = self.drop_note.lock().clone();
             note.add(&segment.origin, &run, now);
             note.write(signer)?;
-            *lock(&self.drop_note) = note;
+            *self.drop_note.lock() = note;
             let (first, count) = (run.numbers.start, run.numbers.end - run.numbers.start);
             let (since, until) = (run.span.earliest, run.span.latest);
             self.report(Incident::Dropped(Dropped {
@@ -132,7 +131,7 @@ impl Store {
         verifier: Option<&Verifier>,
     ) -> io::Result<bool> {
         let (segment, numbers) = (&segments[0], segments[0].run().numbers);
-        let first_kept = lock(&self.drop_note).first_kept().get(&segment.origin).copied();
+        let first_kept = self.drop_note.lock().first_kept().get(&segment.origin).copied();
         if segment.origin.is_empty() || first_kept.unwrap_or_default() != numbers.end {
             return Ok(false);
         }
@@ -146,7 +145,7 @@ impl Store {
 
     /// A loss is reported for as long as requests are kept.
     fn forget_old_losses(&self, now: u64, signer: Option<&Signer>) -> io::Result<()> {
-        let mut note = lock(&self.drop_note);
+        let mut note = self.drop_note.lock();
         let count = note.losses.len();
         note.losses
             .retain(|_, loss| now.saturating_sub(loss.found) < self.retention.keep_requests_for);

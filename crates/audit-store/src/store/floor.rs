@@ -10,7 +10,6 @@ use std::time::Instant;
 use super::Store;
 use super::maintenance::STEP_TIME;
 use crate::blocks::Span;
-use crate::files::lock;
 use crate::log::LogName;
 use crate::retention::DropReason;
 use crate::segment::Segment;
@@ -39,7 +38,7 @@ impl Store {
         deliveries: &Deliveries,
         now: u64,
     ) -> io::Result<()> {
-        let _alone = lock(&self.maintenance);
+        let _alone = self.maintenance.lock();
         let Some(signer) = self.signer() else { return Ok(()) };
         let deadline = Instant::now() + STEP_TIME;
         let inherited = self.inherited();
@@ -71,9 +70,9 @@ impl Store {
 
     /// Allocates the notes that a drop must write, so that the first drop works on a full disk.
     pub fn prepare_for_full_disk(&self) -> io::Result<()> {
-        let _alone = lock(&self.maintenance);
-        lock(&self.drop_note).allocate()?;
-        self.inherited().values().try_for_each(|store| lock(&store.drop_note).allocate())
+        let _alone = self.maintenance.lock();
+        self.drop_note.lock().allocate()?;
+        self.inherited().values().try_for_each(|store| store.drop_note.lock().allocate())
     }
 
     /// Ends the open segment of requests if it is larger than `bytes`. Only then can it be packed

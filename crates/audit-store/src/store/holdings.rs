@@ -9,7 +9,6 @@ use super::Store;
 use crate::blocks::Span;
 use crate::coverage::{FILES_MISSING, Holdings};
 use crate::extent::Extent;
-use crate::files::lock;
 use crate::gap::Gap;
 use crate::log::LogName;
 use crate::runs::DISORDER_SECONDS;
@@ -62,7 +61,7 @@ impl Store {
             }
         }
         // A drop changes the note first, so this has each segment that the lists above lack.
-        let note = lock(&self.drop_note);
+        let note = self.drop_note.lock();
         for (origin, first_kept) in note.first_kept() {
             let until = note.dropped_until.get(&LogName::of_origin(&origin)).copied();
             let tree = holdings.trees.entry(origin).or_default();

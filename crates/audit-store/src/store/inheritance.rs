@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::{Incident, Store};
 use crate::drop_note::NOTE_FILE;
 use crate::evidence::{self, EVIDENCE_DIR};
-use crate::files::{self, invalid, lock, names_in, unless_missing};
+use crate::files::{self, invalid, names_in, unless_missing};
 use crate::log::{Log, LogName};
 use crate::record::last_segment;
 
@@ -46,19 +46,19 @@ impl Store {
     pub(super) fn find_inherited(&self) -> io::Result<Vec<String>> {
         let dir = self.dir.join(INHERITED_DIR);
         let mut names = trails_in(&dir, MAX_NESTING)?;
-        lock(&self.inherited).retain(|name, _| names.contains(name));
-        names.retain(|name| !lock(&self.inherited).contains_key(name));
+        self.inherited.lock().retain(|name, _| names.contains(name));
+        names.retain(|name| !self.inherited.lock().contains_key(name));
         // A trail that cannot be read stays a gap. It must not stop the node or its retention.
         names.retain(|name| {
             let loaded = Self::load(&dir.join(name), self.retention);
-            loaded.map(|store| lock(&self.inherited).insert(name.clone(), Arc::new(store))).is_ok()
+            loaded.map(|store| self.inherited.lock().insert(name.clone(), Arc::new(store))).is_ok()
         });
         Ok(names)
     }
 
     /// Lists what another member must copy to inherit this store. Open segments are left out.
     pub fn files_to_hand_over(&self) -> io::Result<Vec<TrailFile>> {
-        let (_alone, inherited, mut all) = (lock(&self.maintenance), self.inherited(), Vec::new());
+        let (_alone, inherited, mut all) = (self.maintenance.lock(), self.inherited(), Vec::new());
         for (trail, store) in
             inherited.iter().map(|(name, store)| (&**name, &**store)).chain([("", self)])
         {
@@ -118,13 +118,13 @@ impl Store {
     pub fn add_to_draft(&self, source: &str, file: &TrailFile, contents: &[u8]) -> io::Result<()> {
         let path = self.draft_path(source, file)?;
         path.parent().map_or(Ok(()), files::create_dir)?;
-        files::replace_file(&path, contents)
+        keystead_atomic_file::replace(&path, contents)
     }
 
     /// Turns the listed files of a draft into inherited trails. These replace those of an earlier
     /// handover by the same member.
     pub fn inherit(&self, source: &str, listed: &[TrailFile]) -> io::Result<()> {
-        let (_alone, draft) = (lock(&self.maintenance), self.draft_dir(source)?);
+        let (_alone, draft) = (self.maintenance.lock(), self.draft_dir(source)?);
         let wanted: BTreeSet<_> =
             listed.iter().map(|file| self.draft_path(source, file)).collect::<io::Result<_>>()?;
         let inherited = self.dir.join(INHERITED_DIR);
@@ -137,10 +137,10 @@ impl Store {
                 paths.filter(|path| !wanted.contains(path)).try_for_each(fs::remove_file)?;
             }
             File::open(&from)?.sync_all()?;
-            lock(&self.inherited).remove(&name);
+            self.inherited.lock().remove(&name);
             unless_missing(fs::remove_dir_all(&to))?;
             fs::rename(from, &to)?;
-            to.ancestors().take(2).try_for_each(files::sync_parent)?;
+            to.ancestors().take(2).try_for_each(keystead_atomic_file::sync_folder_of)?;
         }
         self.find_inherited()?.into_iter().for_each(|name| self.report(Incident::Inherited(name)));
         self.remove_draft(source)

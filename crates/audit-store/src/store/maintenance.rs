@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{Incident, SEGMENTS_PER_STORE, Store};
-use crate::files::{is_damage, lock};
+use crate::files::is_damage;
 use crate::index::IndexFormat;
 use crate::integrity;
 use crate::log::{Log, LogName};
@@ -45,7 +45,7 @@ impl Store {
     /// Does a bounded part of the background work. Returns whether more waits.
     pub fn maintain(&self, round: Round) -> io::Result<bool> {
         let Round { now, stage, .. } = round;
-        let mut import = lock(&self.maintenance);
+        let mut import = self.maintenance.lock();
         self.now.store(now, Ordering::Relaxed);
         let signer = self.signer();
         let signer = signer.as_deref();

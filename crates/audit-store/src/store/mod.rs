@@ -16,17 +16,18 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use crate::change_id::ChangeId;
 use crate::drop_note::DropNote;
-use crate::evidence;
-use crate::files::{self, lock};
 use crate::import::Import;
 use crate::log::{Log, LogName, remove_empty_end};
 use crate::note::Signer;
 use crate::retention::{Dropped, Retention};
 use crate::segment::Segment;
+use crate::{evidence, files};
 
 pub use changes::ChangeLines;
 pub use floor::{DeliveredRecords, Deliveries};
@@ -125,7 +126,7 @@ impl Store {
                 }
             }
         }
-        !lock(&self.incidents).is_empty()
+        !self.incidents.lock().is_empty()
     }
 
     /// Opens a directory or a copy of one, to search, verify or prove. Nothing is changed.
@@ -190,7 +191,7 @@ impl Store {
     }
 
     pub fn inherited(&self) -> BTreeMap<String, Arc<Self>> {
-        lock(&self.inherited).clone()
+        self.inherited.lock().clone()
     }
 
     /// Returns the size that counts for the limit. Files that the node did not write are left out.
@@ -213,13 +214,13 @@ impl Store {
     }
 
     pub fn take_incidents(&self) -> Vec<Incident> {
-        let mut incidents = std::mem::take(&mut *lock(&self.incidents));
+        let mut incidents = std::mem::take(&mut *self.incidents.lock());
         incidents.extend(self.inherited().values().flat_map(|store| store.take_incidents()));
         incidents
     }
 
     fn report(&self, incident: Incident) {
-        lock(&self.incidents).push(incident);
+        self.incidents.lock().push(incident);
     }
 
     fn report_damage(&self, segment: &Segment, cause: &str) {

@@ -8,7 +8,6 @@ use std::time::Instant;
 use super::maintenance::STEP_TIME;
 use super::{Incident, Store};
 use crate::drop_note::NOTE_FILE;
-use crate::files::lock;
 use crate::import::Import;
 use crate::log::{Log, LogName};
 use crate::note::{Checkpoint, Signer, Verifier};
@@ -32,7 +31,7 @@ impl Store {
         mut anchors: Vec<Anchor>,
         now: u64,
     ) -> io::Result<()> {
-        let (mut import, verifier) = (lock(&self.maintenance), signer.verifier());
+        let (mut import, verifier) = (self.maintenance.lock(), signer.verifier());
 
         if self.signer().is_none() {
             anchors.retain(|anchor| anchor.is_own || self.has_tree(&anchor.checkpoint.origin));
@@ -46,7 +45,7 @@ impl Store {
                 self.restart_unless_trusted(log, verifier, &anchors)?;
             }
         }
-        let mut note = lock(&self.drop_note);
+        let mut note = self.drop_note.lock();
         if !note.is_valid(verifier, 0) {
             note.write(Some(&signer))?;
         }
@@ -57,12 +56,12 @@ impl Store {
             let _ = requests.write_entry(now, Some(&signer));
         }
         drop(note);
-        let _in_order = lock(&self.signing);
+        let _in_order = self.signing.lock();
         // So the first answers already name damage. What fails here, maintenance tries again.
         let finished =
             self.logs.iter().try_for_each(|log| log.checkpoint(Some(&signer), false).map(drop));
         let _ = finished.and(self.inspect(Some(&signer), Instant::now() + STEP_TIME));
-        *lock(&self.signer) = Some(Arc::new(signer));
+        *self.signer.lock() = Some(Arc::new(signer));
         Ok(())
     }
 
@@ -107,7 +106,7 @@ impl Store {
     }
 
     fn check_drop_note(&self, verifier: &Verifier, max_key_age: usize) {
-        let mut note = lock(&self.drop_note);
+        let mut note = self.drop_note.lock();
         if !note.is_valid(verifier, max_key_age) {
             note.forget();
             let file = self.dir.join(NOTE_FILE).display().to_string();
@@ -142,7 +141,7 @@ impl Store {
     }
 
     pub(super) fn has_signed(&self) -> bool {
-        lock(&self.drop_note).is_signed() || self.logs.iter().any(|log| log.last_signed().is_some())
+        self.drop_note.lock().is_signed() || self.logs.iter().any(|log| log.last_signed().is_some())
     }
 
     /// Returns whether the files should reach an anchor. A tree that is gone as a whole is missed
@@ -154,7 +153,7 @@ impl Store {
     }
 
     pub(super) fn signer(&self) -> Option<Arc<Signer>> {
-        lock(&self.signer).clone()
+        self.signer.lock().clone()
     }
 
     pub fn verifier(&self) -> Option<Verifier> {
@@ -176,7 +175,7 @@ impl Store {
     /// Puts all records on disk and into the journals. Returns the latest signed checkpoint of each
     /// log, with its note. `closes` also ends the open segments, before the node stops.
     pub fn checkpoint(&self, closes: bool) -> io::Result<Vec<(Checkpoint, String)>> {
-        let (_in_order, signer) = (lock(&self.signing), self.signer());
+        let (_in_order, signer) = (self.signing.lock(), self.signer());
         let results =
             Vec::from_iter(self.logs.iter().map(|log| log.checkpoint(signer.as_deref(), closes)));
         results.into_iter().try_for_each(|result| result.map(drop))?;

@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::Store;
 use crate::drop_note::DropNote;
 use crate::evidence::{self, EVIDENCE_DIR};
-use crate::files::{invalid, lock};
+use crate::files::invalid;
 use crate::log::{Log, LogName};
 use crate::note::{Checkpoint, Verifier};
 use crate::proof::{self, Proof};
@@ -23,7 +23,7 @@ impl Store {
         progress: Progress,
         deadline: Instant,
     ) -> io::Result<Report> {
-        let (_alone, signer) = (lock(&self.maintenance), self.signer());
+        let (_alone, signer) = (self.maintenance.lock(), self.signer());
         let (mut anchors, mut logs) = (anchors.to_vec(), Vec::new());
         for log in &self.logs {
             let boundary =
@@ -54,7 +54,7 @@ impl Store {
         (verifier, anchors): (&Verifier, &[Checkpoint]),
         (progress, deadline): (Progress, Instant),
     ) -> io::Result<Report> {
-        let _alone = lock(&self.maintenance);
+        let _alone = self.maintenance.lock();
         let store = self.inherited().remove(name).ok_or_else(|| invalid("the trail is gone"))?;
         let (trees, mut anchors) = (store.holdings().trees, anchors.to_vec());
         anchors
@@ -65,7 +65,7 @@ impl Store {
     /// Returns what the node has found earlier, and what its segments no longer show.
     fn lasting_findings(&self) -> io::Result<Vec<Finding>> {
         let mut findings = Vec::new();
-        for (origin, loss) in &lock(&self.drop_note).losses {
+        for (origin, loss) in &self.drop_note.lock().losses {
             let (numbers, detail) =
                 (&loss.records.numbers, "they were gone or damaged when retention reached them");
             let (first, count) = (numbers.start, numbers.end.saturating_sub(numbers.start));
@@ -93,7 +93,7 @@ impl Store {
     /// Proves that the record with this event id is in one of the logs, if it is. An adopted record is
     /// the last choice.
     pub fn prove(&self, event_id: &str) -> io::Result<Option<Proof>> {
-        let (_alone, inherited) = (lock(&self.maintenance), self.inherited());
+        let (_alone, inherited) = (self.maintenance.lock(), self.inherited());
         if self.signer().is_some() {
             self.checkpoint(false)?;
         }

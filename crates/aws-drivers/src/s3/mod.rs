@@ -4,7 +4,7 @@ mod errors;
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -24,6 +24,7 @@ use keystead_storage::driver::{
 };
 use keystead_storage::{ErrorKind, Result, S3Location, StorageError};
 use md5::{Digest, Md5};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::aws_defaults::aws_defaults;
@@ -50,7 +51,7 @@ impl S3Driver {
     }
 
     async fn client(&self) -> Client {
-        let cell = Arc::clone(&self.client.lock().unwrap_or_else(PoisonError::into_inner));
+        let cell = Arc::clone(&self.client.lock());
         cell.get_or_init(|| Box::pin(new_client(&self.location))).await.clone()
     }
 
@@ -187,7 +188,7 @@ impl Driver for S3Driver {
     }
 
     fn forget_credentials(&self) {
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = Arc::default();
+        *self.client.lock() = Arc::default();
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use keystead_storage::{DRAFT_SUFFIX, ErrorKind};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::contents::{File, Problem};
 use super::folder::ArchiveFolder;
@@ -208,7 +208,7 @@ impl Listing {
     }
 
     fn overwritten(&self) -> MutexGuard<'_, BTreeSet<File>> {
-        self.overwritten.lock().unwrap_or_else(PoisonError::into_inner)
+        self.overwritten.lock()
     }
 }
 

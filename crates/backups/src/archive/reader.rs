@@ -254,7 +254,7 @@ impl ArchiveReader {
         let replayed = self.replay_recent(keyring, own_end).await?;
         if !replayed.needed_seals.is_empty() && replayed.findings.is_empty() {
             let seals = replayed.needed_seals.join(", ");
-            let error = format!("the archive needs a seal from after `root rotate`: {seals}");
+            let error = format!("the archive needs a seal from after `root-key rotate`: {seals}");
             return Err(io::Error::other(error).into());
         }
         if let Some(finding) = replayed.findings.first() {

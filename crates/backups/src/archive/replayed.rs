@@ -18,7 +18,7 @@ pub struct Replayed {
     pub last_tenure: Option<Tenure>,
     /// The state at the time that was asked for, if the history goes on.
     pub stop: Option<Stop>,
-    /// If later files are under a root key from after `root rotate`: the ids of the seals that open them.
+    /// If later files are under a root key from after `root-key rotate`: the ids of the seals that open them.
     pub needed_seals: Vec<String>,
     pub begins_at: UnixMillis,
     pub term: u64,

@@ -32,7 +32,7 @@ pub enum SegmentError {
     Foreign,
     #[error("is altered, or was written under another name")]
     Misplaced,
-    #[error("is altered, or needs a seal from after `root rotate`")]
+    #[error("is altered, or needs a seal from after `root-key rotate`")]
     LaterRootKey,
 }
 

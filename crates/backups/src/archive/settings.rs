@@ -1,6 +1,6 @@
 //! The archive of a node: its places, and the questions that the rest of the node asks about them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -9,6 +9,7 @@ use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
 use keystead_state::View;
 use keystead_storage::Storage;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -131,11 +132,11 @@ impl ArchivePlace {
 
     /// Lets the node's reads wait until the writer has asked this place, as a witness.
     pub fn hold_reads(&self, node: &Node) {
-        *self.read_hold.lock().unwrap_or_else(PoisonError::into_inner) = Some(node.hold_reads());
+        *self.read_hold.lock() = Some(node.hold_reads());
     }
 
     pub(super) fn release_reads(&self) {
-        *self.read_hold.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.read_hold.lock() = None;
     }
 
     pub fn status(&self) -> PlaceStatus {
@@ -147,7 +148,7 @@ impl ArchivePlace {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, PlaceStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 
     pub(super) fn is_base_due(&self, view: &View) -> bool {

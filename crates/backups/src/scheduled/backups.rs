@@ -1,12 +1,12 @@
 //! Writes the scheduled backups, and tests each by a restore.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_atomic_file::Draft;
 use keystead_lifecycle::backup;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -181,14 +181,9 @@ fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<(
         path.with_extension(SAMPLES_EXTENSION),
         encode_samples(region, view).map_err(io::Error::other)?,
     )?;
-    let draft = path.with_extension(PARTIAL_EXTENSION);
-    let mut options = OpenOptions::new();
-    let file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
-    backup::write(view, region.node().status().term, region.keyring(), &file)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    // Sync the directory, so that the rename is durable too.
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    let mut draft = Draft::named(path, path.with_extension(PARTIAL_EXTENSION))?;
+    backup::write(view, region.node().status().term, region.keyring(), draft.file())?;
+    draft.place()
 }
 
 /// Runs beside the loops, so that the ages keep growing while one of them hangs.

@@ -3,15 +3,15 @@
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, error_code};
+use keystead_terminal::output;
+use keystead_terminal::prompt::{confirm, warn};
 use keystead_types::{AccessKeyId, UserName};
 use serde_json::json;
 
 use super::credential::{CredentialArguments, CredentialOutput};
 use super::listing::{self, ACCESS_DENIED, is_caller_root};
 use super::options::{EndpointArguments, FormatArguments};
-use crate::output;
-use crate::revocation_notice;
-use crate::secret::{confirm, warn};
+use crate::access::revocation_notice;
 
 const SECRET_LENGTH: usize = 40;
 /// IAM's operations take no shorter id.

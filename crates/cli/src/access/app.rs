@@ -3,14 +3,14 @@
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, json_string_field, may_be_done};
-use keystead_console::{AccountAccess, Backend, NewKey};
+use keystead_cluster_client::{AccountAccess, Backend, NewKey};
+use keystead_terminal::prompt::eprint_line;
 use serde_json::{Value, json};
 
 use super::credential::{CredentialArguments, CredentialOutput};
 use super::key_permissions::{KeyPermissions, choose_actions};
 use super::options::EndpointArguments;
 use super::setup::{NewUserArguments, Setup};
-use crate::secret::eprint_line;
 
 /// Arguments of `keystead app`.
 #[derive(Args)]

@@ -8,13 +8,12 @@ use clap::Args;
 use keystead_aws_client::client_settings::{ClientSettings, SettingsFormat};
 use keystead_aws_client::transport::{ca_bundle_path, is_https};
 use keystead_aws_client::{Client, error_code, json_string_field, may_be_done};
+use keystead_terminal::input_file::named;
+use keystead_terminal::output::escape_controls;
+use keystead_terminal::output_file::OutputFile;
+use keystead_terminal::prompt::eprint_line;
 use serde_json::Value;
 use zeroize::Zeroizing;
-
-use crate::input_file::named;
-use crate::output::escape_controls;
-use crate::output_file::OutputFile;
-use crate::secret::eprint_line;
 
 #[derive(Args)]
 pub(super) struct CredentialArguments {

@@ -2,10 +2,9 @@
 
 use anyhow::{Context, Result};
 use keystead_aws_client::{Client, json_string_field};
-use keystead_console::key_user_actions;
+use keystead_cluster_client::key_users::actions as key_user_actions;
+use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
-
-use crate::secret::warn;
 
 pub(super) struct KeyPermissions {
     /// A policy names the key itself, because an alias can be moved to another key.
@@ -45,10 +44,7 @@ pub(super) fn choose_actions(
         let full_name = format!("kms:{}", name.trim().trim_start_matches("kms:"));
         let found = possible.iter().find(|action| action.eq_ignore_ascii_case(&full_name));
         let action = found.with_context(|| {
-            format!(
-                "--allow {name:?} is not a use of this key; choose from {}",
-                possible.join(", ")
-            )
+            format!("{name:?} is not a use of this key; choose from {}", possible.join(", "))
         })?;
         if !chosen.contains(action) {
             chosen.push(*action);
@@ -57,7 +53,7 @@ pub(super) fn choose_actions(
     Ok(chosen)
 }
 
-fn expand_wildcard(action: &'static str) -> Vec<&'static str> {
+pub(super) fn expand_wildcard(action: &'static str) -> Vec<&'static str> {
     match action {
         "kms:ReEncrypt*" => vec!["kms:ReEncryptFrom", "kms:ReEncryptTo"],
         "kms:GenerateDataKey*" => vec![

@@ -2,19 +2,19 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use keystead_access::lasting_token;
 use keystead_aws_client::transport::is_https;
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::stored_keys as api;
+use keystead_crypto::bearer_token;
 use keystead_review_api::stored_keys::{CheckKvMount, CreateKvMount};
 use keystead_stored_keys::action;
+use keystead_terminal::output::print_line;
+use keystead_terminal::prompt::eprint_line;
 
 use super::key_permissions::KeyPermissions;
 use super::options::EndpointArguments;
 use super::scope_key::ScopeKey;
 use super::setup::{NewUserArguments, Setup};
-use crate::output::print_line;
-use crate::secret::eprint_line;
-use crate::stored_keys_client as api;
 
 /// Arguments of `keystead kv`.
 #[derive(Args)]
@@ -61,7 +61,7 @@ pub async fn run(KvArguments { endpoint, command }: KvArguments) -> Result<()> {
         Err(error) => return Err(setup.abandon(error).await),
     }
     let field = |name| json_string_field(&access_key, name);
-    let token = lasting_token::of_access_key(field("AccessKeyId"), field("SecretAccessKey"));
+    let token = bearer_token::of_access_key(field("AccessKeyId"), field("SecretAccessKey"));
     let scheme = if is_https(client.endpoint()) { "https" } else { "http" };
     let authority = client.endpoint().authority().context("the endpoint has no host")?;
     let address = shlex::try_quote(&format!("{scheme}://{authority}"))?.into_owned();

@@ -3,10 +3,9 @@
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_terminal::output;
+use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
-
-use crate::output;
-use crate::secret::warn;
 
 pub(super) const ACCESS_DENIED: &str = "AccessDenied";
 /// In a listing, this error means that the entity was deleted after it was listed.

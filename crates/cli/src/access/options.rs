@@ -3,11 +3,9 @@
 use anyhow::Result;
 use clap::Args;
 use keystead_aws_client::{Client, settings};
-
-use crate::arguments::ProfileArguments;
-use crate::output::OutputFormat;
-use crate::profile_conflict;
-use crate::secret::warn;
+use keystead_terminal::output::OutputFormat;
+use keystead_terminal::prompt::warn;
+use keystead_terminal::{ProfileArguments, profile_conflict};
 
 #[derive(Args)]
 pub(super) struct EndpointArguments {

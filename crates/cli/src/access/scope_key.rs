@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, bail};
 use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::stored_keys as api;
+use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::AliasName;
 use serde_json::{Value, json};
-
-use crate::secret::{eprint_line, warn};
-use crate::stored_keys_client as api;
 
 pub(super) enum ScopeKey {
     /// With its ARN.

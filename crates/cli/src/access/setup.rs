@@ -5,14 +5,14 @@
 use anyhow::{Error, Result, ensure};
 use clap::Args;
 use keystead_aws_client::{Client, error_code, json_string_field, may_be_done};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::UserName;
 use serde_json::{Value, json};
 
 use super::key_permissions::KeyPermissions;
-use crate::secret::eprint_line;
 
 /// The name of the inline policy that allows the use of keys.
-const POLICY_NAME: &str = "use-keys";
+pub(super) const POLICY_NAME: &str = "use-keys";
 
 #[derive(Args)]
 pub(super) struct NewUserArguments {

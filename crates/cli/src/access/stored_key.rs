@@ -3,17 +3,17 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
+use keystead_cluster_client::stored_keys as api;
 use keystead_review_api::stored_keys::{
     DestroyStoredKey, ListStoredKeys, RestoreStoredKey, StoredKey,
 };
 use keystead_state::limits::STORED_KEY_WAITING_DAYS;
+use keystead_terminal::output::{self, escape_controls};
+use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use super::options::{EndpointArguments, FormatArguments};
-use crate::output::{self, escape_controls};
-use crate::secret::{confirm, eprint_line};
-use crate::stored_keys_client as api;
 
 /// Arguments of `keystead stored-key`.
 #[derive(Args)]

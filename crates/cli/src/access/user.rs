@@ -3,6 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
+use keystead_terminal::output;
+use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::{GroupName, UserName};
 use serde_json::json;
 
@@ -11,9 +13,7 @@ use super::key_permissions::KeyPermissions;
 use super::listing::{self, ACCESS_KEYS, GROUPS, INLINE_POLICIES, MANAGED_POLICIES};
 use super::options::{EndpointArguments, FormatArguments};
 use super::setup::{Attachment, NewUserArguments, Setup};
-use crate::output;
-use crate::revocation_notice;
-use crate::secret::{confirm, eprint_line};
+use crate::access::revocation_notice;
 
 const ADMINISTRATOR_POLICY: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
@@ -96,7 +96,11 @@ async fn create(client: &Client, arguments: CreateArguments) -> Result<()> {
         return Err(setup.abandon(error).await);
     }
     if groups.is_empty() && policies.is_empty() && keys.is_empty() {
-        eprint_line("The user has no permissions yet; see docs/access/access.md#permissions");
+        eprint_line(&format!(
+            "The user has no permissions yet. Give it a key with `keystead key allow KEY --user {}`, \
+            or see docs/access/access.md#permissions",
+            user.name.as_str()
+        ));
     }
     output.issue_first(user.name.as_str(), None).await
 }

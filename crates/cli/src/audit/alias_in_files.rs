@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use keystead_audit_api::Filter;
 use keystead_audit_store::{Field, Page, Query, Record, Term};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::{AliasArn, AliasName, KeyArn};
 use serde_json::Value;
-
-use crate::secret::eprint_line;
 
 const PAGE_RECORDS: usize = 1000;
 

@@ -2,9 +2,8 @@
 
 use anyhow::{Result, ensure};
 use keystead_audit_client::Coverage;
-
-use crate::output::escape_controls;
-use crate::secret::eprint_line;
+use keystead_terminal::output::escape_controls;
+use keystead_terminal::prompt::eprint_line;
 
 pub fn print_gaps(coverage: &Coverage) {
     coverage.sentences().iter().for_each(|sentence| eprint_line(&escape_controls(sentence)));

@@ -11,7 +11,7 @@ use keystead_types::{AccountId, CredentialId, IpNetwork, UnixMillis};
 #[command(next_help_heading = "Filters")]
 pub struct FilterArguments {
     /// Key id, ARN or alias; an alias also stands for its present key.
-    #[arg(long, value_name = "KEY")]
+    #[arg(long = "key", alias = "key-id", value_name = "KEY")]
     pub key_id: Option<String>,
     /// ARN, name or unique id of a user or role; or a session, a service, an account id or `operator:NAME`.
     #[arg(long)]

@@ -2,10 +2,9 @@
 
 use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
+use keystead_terminal::output::escape_controls;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
-
-use crate::output::escape_controls;
 
 pub const COLUMNS: [&str; 6] = ["Time", "Operation", "Result", "Principal", "Resource", "EventId"];
 const MAX_CELL_CHARS: usize = 160;

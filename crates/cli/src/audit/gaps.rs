@@ -6,12 +6,12 @@ use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::AcknowledgeAuditGapRequest;
 use keystead_audit_api::{ListedGap, Request};
 use keystead_audit_client::{ask, gap_to_json};
+use keystead_terminal::output::{OutputFormat, print_escaped, print_object};
+use keystead_terminal::prompt::eprint_line;
 use serde_json::json;
 
 use super::source::Source;
 use crate::arguments::RegionArguments;
-use crate::output::{OutputFormat, print_escaped, print_object};
-use crate::secret::eprint_line;
 
 #[derive(Args)]
 pub struct GapsArguments {

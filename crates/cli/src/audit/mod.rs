@@ -6,6 +6,7 @@ mod files;
 pub mod filter;
 mod format;
 mod gaps;
+pub mod inventory;
 mod search;
 pub mod source;
 mod tail;
@@ -28,6 +29,8 @@ pub enum AuditCommand {
     Export(search::ExportArguments),
     /// Follow a leaked credential: the credentials that it made, what they did, and how to end them.
     Trace(trace::TraceArguments),
+    /// List all keys with their age, rotation, last use and users outside the account.
+    Inventory(inventory::keys::InventoryArguments),
     /// Name every record that was changed, removed or added; or check a proof.
     Verify(verify::VerifyArguments),
     /// List the gaps in the audit trail, with their ids and acknowledgements.
@@ -42,7 +45,7 @@ pub enum AuditCommand {
         region: RegionArguments,
     },
     /// Print the verifier keys, with which anyone can check checkpoints and proofs.
-    Key(RegionArguments),
+    VerifierKeys(RegionArguments),
     /// Print the recorded checkpoints of a node, to keep them outside of the cluster.
     Checkpoints {
         /// Name or id of the node; default: the node that is asked.
@@ -61,10 +64,11 @@ pub async fn run(command: AuditCommand) -> Result<()> {
         AuditCommand::Export(arguments) => search::export(arguments).await,
         // A closed pipe must not turn findings into success.
         AuditCommand::Verify(arguments) => return verify::verify(arguments).await,
+        AuditCommand::Inventory(arguments) => return inventory::keys::run(arguments).await,
         AuditCommand::Gaps(arguments) => gaps::list(arguments).await,
         AuditCommand::Acknowledge(arguments) => gaps::acknowledge(arguments).await,
         AuditCommand::Prove { event_id, region } => verify::prove(&region, &event_id).await,
-        AuditCommand::Key(region) => verify::print_key(&region).await,
+        AuditCommand::VerifierKeys(region) => verify::print_key(&region).await,
         AuditCommand::Checkpoints { node, region } => {
             verify::print_checkpoints(&region, node).await
         }

@@ -7,14 +7,14 @@ use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
 use keystead_audit_api::{Filter, Search};
 use keystead_audit_client::{self as client, Coverage, csv};
+use keystead_terminal::output::{self, OutputFormat, print_line};
+use keystead_terminal::prompt::{eprint_line, warn};
 use serde_json::json;
 
 use super::coverage::{print_gaps, require_complete};
 use super::filter::{FilterArguments, TimeArguments};
 use super::format;
 use super::source::{FileArguments, SourceArguments};
-use crate::output::{self, OutputFormat, print_line};
-use crate::secret::{eprint_line, warn};
 
 #[derive(Args)]
 pub struct SearchArguments {
@@ -37,9 +37,9 @@ pub struct SearchArguments {
 #[derive(Args)]
 pub struct ExportArguments {
     /// Format of the export.
-    #[arg(long, value_enum, default_value_t = ExportFormat::Jsonl)]
+    #[arg(long = "output", alias = "format", value_enum, default_value_t = ExportFormat::Jsonl)]
     format: ExportFormat,
-    /// With --format csv: leave out the last column, which has the encryption context.
+    /// With --output csv: leave out the last column, which has the encryption context.
     #[arg(long)]
     without_context: bool,
     #[command(flatten)]
@@ -54,7 +54,8 @@ pub struct ExportArguments {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum ExportFormat {
-    /// One record on each line.
+    /// JSON, with one record on each line.
+    #[value(alias = "json")]
     Jsonl,
     /// One object with the array `Records`, as CloudTrail's log files have it.
     Cloudtrail,
@@ -62,12 +63,14 @@ enum ExportFormat {
     Csv,
 }
 
-pub(super) fn filter_of(mut filter: FilterArguments, source: &SourceArguments) -> Filter {
-    let key = source.region.key_without_address();
-    if filter.key_id.is_none() {
-        filter.key_id = key;
-    } else if key.is_some() && key != filter.key_id {
-        warn(["--key is not used: only the records for --key-id are shown"]);
+pub(super) fn filter_of(filter: FilterArguments, source: &SourceArguments) -> Filter {
+    // `--key` stands for `--tls-key` beside `--key-id`.
+    match (source.region.key_without_address(), &filter.key_id) {
+        (Some(key), Some(id)) if key != *id => {
+            warn(["--key is not used: only the records for --key-id are shown"])
+        }
+        (Some(_), None) => warn(["--tls-key is not used without --address"]),
+        _ => {}
     }
     filter.into_filter()
 }
@@ -116,7 +119,7 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
     let ExportArguments { format, without_context, filter, time, source, files } = arguments;
     ensure!(
         !without_context || format == ExportFormat::Csv,
-        "--without-context needs --format csv"
+        "--without-context needs --output csv"
     );
     let search = Search { oldest_first: true, ..time.into_search(filter_of(filter, &source))? };
     let (mut source, mut out) = (source.open(&files).await?, BufWriter::new(std::io::stdout()));

@@ -11,21 +11,21 @@ use keystead_admin_api::proto::AuditRequest;
 use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_audit_client::Transport;
 use keystead_aws_client::{Client, endpoints, error_code, settings};
+use keystead_install::prepared::operator_profile;
+use keystead_terminal::prompt::eprint_line;
 use serde_json::Value;
 
 use super::files::Files;
 use crate::arguments::RegionArguments;
-use crate::prepared::operator_profile;
-use crate::secret::eprint_line;
 
 const THROTTLED_ATTEMPTS: usize = 40;
 const THROTTLED_DELAY: Duration = Duration::from_millis(250);
 const NODE_OPTIONS: [&str; 3] = ["data_dir", "config", "address"];
 
 #[derive(Args)]
-#[command(next_help_heading = "Source")]
-#[command(mut_arg("key", |key| key.requires(Resettable::Reset).help("With --address: PEM file with the operator's private key; else as --key-id")))]
-#[command(mut_arg("profile", |profile| profile.value_name("NAME").help("Folder of an administrator's profile, for all records; or an AWS profile, for the records of its account")))]
+#[command(next_help_heading = "Connection")]
+#[command(mut_arg("operator_key", |key| key.requires(Resettable::Reset)))]
+#[command(mut_arg("profile", |profile| profile.help("Folder of an administrator's profile, for all records; or an AWS profile, for the records of its account")))]
 pub struct SourceArguments {
     #[command(flatten)]
     pub region: RegionArguments,

@@ -11,6 +11,8 @@ use keystead_audit_api::{Filter, Followed, Request, SEARCH_OPERATION, Search};
 use keystead_audit_client::{ask, search};
 use keystead_audit_store::{DISORDER_SECONDS, Record};
 use keystead_region::clock;
+use keystead_terminal::output::{OutputFormat, escape_controls, print_line};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::UnixMillis;
 
 use super::coverage::print_gaps;
@@ -18,8 +20,6 @@ use super::filter::{FilterArguments, parse_time};
 use super::format;
 use super::search::filter_of;
 use super::source::{Source, SourceArguments};
-use crate::output::{OutputFormat, escape_controls, print_line};
-use crate::secret::eprint_line;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// After a member was away for longer than this many records, some may be shown twice.

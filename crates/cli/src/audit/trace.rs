@@ -5,6 +5,8 @@ use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_api::Filter;
 use keystead_audit_client::{Start, Trace, trace};
+use keystead_terminal::output::{OutputFormat, escape_controls, print_line, print_section};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::CredentialId;
 use serde_json::{Value, json};
 
@@ -12,8 +14,6 @@ use super::coverage::require_complete;
 use super::filter::TimeArguments;
 use super::format::time;
 use super::source::{FileArguments, Source, SourceArguments};
-use crate::output::{OutputFormat, escape_controls, print_line, print_section};
-use crate::secret::eprint_line;
 
 const OF_EARLIER_RECORDS: &str = "Release 0.5.0 recorded no certificates of users, roles and operators. \
     For calls before the upgrade, trace the holder with --principal.";
@@ -39,7 +39,7 @@ const SECTIONS: [(&str, &str, &[&str]); 4] = [
 ];
 
 #[derive(Args)]
-#[command(mut_arg("key", |key| key.requires("address").help("PEM file with the operator's private key")))]
+#[command(mut_arg("operator_key", |key| key.requires("address")))]
 pub struct TraceArguments {
     /// Id of the access key, session or token that has leaked, or a certificate's SHA-256 fingerprint.
     #[arg(value_name = "ID", required_unless_present = "principal")]

@@ -9,16 +9,16 @@ use keystead_audit_api::{Filter, Search};
 use keystead_audit_client::{KeyUsage, UsageQuery, key_usage, search};
 use keystead_audit_store::Caller;
 use keystead_aws_client::{Client, error_code};
-use keystead_console::{AccountAccess, Backend, version_use};
+use keystead_cluster_client::{AccountAccess, Backend, version_use};
 use keystead_review_api::GetKeyDetails;
+use keystead_terminal::output;
+use keystead_terminal::prompt::eprint_line;
 use serde_json::{Value, json};
 
 use super::coverage::{print_gaps, require_complete};
 use super::filter::TimeArguments;
 use super::format::{cell, time};
 use super::source::Source;
-use crate::output;
-use crate::secret::eprint_line;
 
 const CALLERS_BEFORE_DELETION: usize = 10;
 const COLUMNS: [&str; 7] =

@@ -8,6 +8,8 @@ use keystead_audit::escape_invisible;
 use keystead_audit_api::{Request, Status};
 use keystead_audit_client::{Verified, ask, coverage_since, verify_member};
 use keystead_audit_store::{Adopted, Checkpoint, Finding, FindingKind, Proof, Verifier};
+use keystead_terminal::output::{self, OutputFormat, print_escaped};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::RequestId;
 use serde_json::{Value, json};
 
@@ -16,8 +18,6 @@ use super::files::Files;
 use super::filter::parse_time;
 use super::source::Source;
 use crate::arguments::RegionArguments;
-use crate::output::{self, OutputFormat, print_escaped};
-use crate::secret::eprint_line;
 
 const ADOPTED: &str =
     "found on the disk without a signature, as after a crash or a restore, and signed then";
@@ -45,7 +45,7 @@ pub struct VerifyArguments {
         conflicts_with = "checkpoints"
     )]
     proof: Option<PathBuf>,
-    /// With --directory or --proof: what `keystead audit key` prints, or a file with that.
+    /// With --directory or --proof: what `keystead audit verifier-keys` prints, or a file with that.
     #[arg(long, value_name = "KEY", requires = "offline", conflicts_with_all = ["node", "data_dir", "config", "profile", "address"])]
     verifier_key: Option<String>,
     /// Output format.

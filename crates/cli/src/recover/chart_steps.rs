@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use keystead_recovery::{Action, Plan, SourceKind, Survey};
 
-use crate::platform::{Chart, Container, Step};
+use crate::recover::platform::{Chart, Container, Step};
 
 pub struct ChartAdvice<'a> {
     pub chart: Chart,

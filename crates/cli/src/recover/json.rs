@@ -3,7 +3,7 @@
 use keystead_recovery::{Action, Plan, Shortfall, Source, Survey};
 use serde_json::{Value, json};
 
-use crate::ending_tokens;
+use crate::recover::ending_tokens;
 
 pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> Value {
     let histories = (0..survey.histories.len()).map(|position| history(survey, position));

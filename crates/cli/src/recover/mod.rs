@@ -1,8 +1,18 @@
 //! `keystead recover`: the one command for lost state. It surveys all sources, and carries out the plan.
 
+pub mod archive;
 mod chart_steps;
+pub mod ending_tokens;
 mod json;
+pub mod lost_majority;
+pub mod new_incarnation;
+pub mod platform;
+pub mod restore;
+pub mod salvage;
+pub mod seal_advice;
+pub mod state_choice;
 mod steps;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -13,25 +23,24 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use keystead_admin::{AdminSocket, DataDirectoryLock};
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::ChooseHistoryRequest;
 use keystead_config::Config;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::recovery::set_aside;
 use keystead_recovery::{Action, Plan, SourceKind, Survey};
-use keystead_server::admin::{AdminSocket, DataDirectoryLock};
 use keystead_state::LINEAGE_VERSION;
 use keystead_state::proto::IncarnationCause;
+use keystead_terminal::output::{OutputFormat, print_escaped, print_line, print_object};
+use keystead_terminal::prompt::{ask_line, confirm};
 use keystead_types::Incarnation;
 use prost::Message;
 
-use crate::ending_tokens;
-use crate::new_incarnation::{self, NewIncarnation, RootKeyArguments};
-use crate::output::{OutputFormat, print_escaped, print_line, print_object};
-use crate::platform::{how_to_choose, how_to_search};
-use crate::salvage::add_keys;
-use crate::secret::{ask_line, confirm};
-use crate::survey::{self, Access, Scope, Surveyed, report};
+use self::new_incarnation::{NewIncarnation, RootKeyArguments};
+use self::platform::{how_to_choose, how_to_search};
+use self::salvage::add_keys;
+use self::survey::{Access, Scope, Surveyed, report};
 
 /// Arguments of `keystead recover`.
 #[derive(Args)]

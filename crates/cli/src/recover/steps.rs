@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use keystead_config::Config;
+use keystead_install::packaged_service::is_run_by_install;
 use keystead_recovery::{Action, Plan, Problem, Shortfall, SourceKind, Survey};
 use keystead_state::RecordId;
 use keystead_state::salvage::Loss;
 use keystead_types::KeyState;
 
 use super::chart_steps::ChartAdvice;
-use crate::packaged_service::is_run_by_install;
-use crate::platform::{Chart, Step, how_to_choose, machine};
-use crate::survey::report;
+use crate::recover::platform::{Chart, Step, how_to_choose, machine};
+use crate::recover::survey::report;
 
 pub struct Advice<'a> {
     pub config: &'a Config,
@@ -249,7 +249,7 @@ impl Advice<'_> {
             ),
             (
                 "These keys were not added. Keep their sources, for `keystead cluster salvage SOURCE \
-                 --key-id KEY`:",
+                 --key KEY`:",
                 left_out,
             ),
             ("Only the other histories had these. Create those again that you need:", created),

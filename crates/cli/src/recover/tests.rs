@@ -1,4 +1,4 @@
-//! Checks the steps and commands that a recovery prints. See `docs/recover/recover.md`.
+//! Checks the steps and commands that a recovery prints. See `docs/recover/lost-data.md#stop-recover-start-and-check`.
 
 use std::path::PathBuf;
 
@@ -15,8 +15,8 @@ use keystead_types::{KeyId, KeySpec, KeyUsage, Origin};
 
 use super::chart_steps::ChartAdvice;
 use super::steps::Advice;
-use crate::platform::{Chart, Container, Step};
-use crate::survey::report;
+use crate::recover::platform::{Chart, Container, Step};
+use crate::recover::survey::report;
 
 const ACCOUNT: u64 = 111_122_223_333;
 const COMMON_KEY: &str = "01010101-0101-4101-8101-010101010101";

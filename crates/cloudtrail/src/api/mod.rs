@@ -5,7 +5,7 @@ mod lookup_events;
 mod trails;
 mod unsupported;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -162,7 +162,7 @@ struct SearchTurn<'a>(&'a CloudTrail, AccountId);
 
 impl<'a> SearchTurn<'a> {
     fn take(service: &'a CloudTrail, account: AccountId) -> Result<Self, Fault> {
-        let mut searches = service.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut searches = service.searches.lock();
         let running = searches.entry(account).or_default();
         if *running >= MAX_SEARCHES_PER_ACCOUNT {
             let text = "Rate exceeded: an account can run two searches at one time.";
@@ -175,7 +175,7 @@ impl<'a> SearchTurn<'a> {
 
 impl Drop for SearchTurn<'_> {
     fn drop(&mut self) {
-        let mut searches = self.0.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut searches = self.0.searches.lock();
         searches.entry(self.1).and_modify(|running| *running -= 1);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::{fs, io};
 
-use keystead_audit_store::{Position, Span, Store, replace_file};
+use keystead_audit_store::{Position, Span, Store};
 use keystead_crypto::digest::sha256;
 use keystead_state::proto::{DeliveryRecord, DigestLink, ReportDelivery};
 use keystead_types::lower_hex;
@@ -69,7 +69,8 @@ impl State {
         // A plan must not name records that a power cut can take back.
         store.sync()?;
         self.note = store.sign_line(&self.signed_line()?)?;
-        replace_file(&store.dir().join(STATE_FILE), &serde_json::to_vec(&self)?).map(|()| self)
+        keystead_atomic_file::replace(&store.dir().join(STATE_FILE), &serde_json::to_vec(&self)?)
+            .map(|()| self)
     }
 
     fn signed_line(&self) -> io::Result<String> {

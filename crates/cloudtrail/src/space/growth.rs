@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use keystead_audit_store::{DAY_SECONDS, replace_file};
+use keystead_audit_store::DAY_SECONDS;
 use serde::{Deserialize, Serialize};
 
 const FILE_NAME: &str = "growth.json";
@@ -46,7 +46,7 @@ impl Growth {
     }
 
     pub fn save(&self, dir: &Path) -> io::Result<()> {
-        replace_file(&dir.join(FILE_NAME), &serde_json::to_vec(self)?)
+        keystead_atomic_file::replace(&dir.join(FILE_NAME), &serde_json::to_vec(self)?)
     }
 
     /// Adds the sample if the last one is a day old. Returns whether it did.

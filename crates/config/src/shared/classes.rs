@@ -33,7 +33,7 @@ pub(super) fn classes_of(name: &str) -> impl Iterator<Item = Class> {
 }
 
 /// A machine that lacks one of these gets the cluster's value. None of them may name a file, a module
-/// or a destination, or make a node trust anybody. `docs/operate/shared-settings.md` lists them.
+/// or a destination, or make a node trust anybody. `docs/operate/configuration.md#settings-that-members-share` lists them.
 const ADOPTED: &[(&str, Form)] = &[
     ("jwks.account", Form::Text),
     ("transit.account", Form::Text),

@@ -1,5 +1,5 @@
 //! The settings that the members of a cluster should share.
-//! `docs/adr/0018-the-cluster-remembers-its-setup.md` has the design.
+//! `contributing/decisions.md#18-the-cluster-remembers-its-setup` has the design.
 
 mod classes;
 mod editing;

@@ -16,7 +16,7 @@ fn recorded(text: &str) -> SharedSettings {
 
 #[test]
 fn every_setting_has_one_class_and_the_manual_lists_the_adopted_ones() {
-    let page = std::fs::read_to_string("../../docs/operate/shared-settings.md").unwrap();
+    let page = std::fs::read_to_string("../../docs/operate/configuration.md").unwrap();
     for (section, key, _) in SETTINGS.iter().chain(TABLE_ARRAY_SETTINGS) {
         let name = full_name(section, key);
         let classes = Vec::from_iter(classes_of(&name));

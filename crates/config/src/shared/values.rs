@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_crypto::digest::sha256;
 use keystead_net::trusted_cas;
+use keystead_redact::{REDACTED, looks_like_key};
 use keystead_state::proto::SetupRecord;
 use keystead_types::lower_hex;
 use toml::{Table, Value};
@@ -13,7 +14,6 @@ use super::classes::{Class, DEFAULTS, Form, classes_of};
 use crate::Config;
 use crate::listen::parse_address;
 use crate::read::{full_name, parse_duration};
-use crate::redact::{REDACTED, looks_like_key};
 use crate::settings::TABLE_ARRAY_SETTINGS;
 
 /// Values by the full names of their settings. All tables of an array, such as `hsm`, are one value.

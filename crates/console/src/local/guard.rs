@@ -4,13 +4,13 @@
 //! host, so the cookie is bound to a path that other programs on this machine do not know.
 
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::Result;
 use http::header::{self, HeaderMap};
 use http::{Method, request};
 use keystead_crypto::{constant_time_eq, random};
 use keystead_types::lower_hex;
+use parking_lot::Mutex;
 
 use crate::form::cookies;
 
@@ -54,7 +54,7 @@ impl Guard {
 
     /// Uses up the token, and returns the value of `Set-Cookie`.
     pub fn redeem(&self, given: &str) -> Option<String> {
-        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut token = self.token.lock();
         token.take_if(|token| constant_time_eq(token.as_bytes(), given.as_bytes()))?;
         Some(format!("{COOKIE}={}; Path={}; HttpOnly; SameSite=Lax", self.session, self.base))
     }

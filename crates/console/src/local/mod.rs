@@ -4,7 +4,6 @@ mod guard;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::BoxFuture;
@@ -14,11 +13,12 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_cluster_client::Backend;
+use keystead_net::accept::next_tcp;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
-use crate::backend::Backend;
 use crate::form::{Form, MAX_FORM_BYTES};
 use crate::pages::{self, Site};
 use crate::responses::{self, FullResponse, add_security_headers, redirect, with_header};
@@ -56,10 +56,7 @@ impl Console {
         let (console, slots) = (Arc::new(self), Arc::new(Semaphore::new(MAX_CONNECTIONS)));
         Box::pin(async move {
             while let Ok(slot) = slots.clone().acquire_owned().await {
-                let Ok((stream, _)) = console.listener.accept().await else {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                    continue;
-                };
+                let (stream, _) = next_tcp(&console.listener).await;
                 let console = console.clone();
                 tokio::spawn(async move {
                     let service = service_fn(|request| async {

@@ -1,23 +1,23 @@
 //! Searches the audit trail of the account.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::PoisonError;
 
 use askama::Template;
 use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
 use keystead_audit_client::{Coverage, next_page};
 use keystead_aws_client::{json_string_field, now};
+use keystead_cluster_client::AccountTrail;
+use keystead_cluster_client::words::Name;
 use keystead_policy::action;
 use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
 use keystead_types::{IpNetwork, UnixMillis};
 use serde_json::Value;
 
 use super::visit::{Outcome, Verification, Visit};
-use crate::backend::AccountTrail;
 use crate::form::{Form, key_link};
 use crate::problem::Problem;
 use crate::record::{explanation_link, identities_of, key_of, person_of, principal_of, time_of};
-use crate::text::{KeyName, Name, Time};
+use crate::text::{KeyName, Time};
 
 const PAGE_ROWS: usize = 50;
 /// How many records one search returns, and how many searches one page makes.
@@ -121,12 +121,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
         next: search.after.map(|cursor| form.link_with("audit", "after", &cursor.to_string())),
         warnings: coverage.sentences(),
         is_operator: visit.backend.operator.is_some(),
-        verification: visit
-            .site
-            .verification
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone(),
+        verification: visit.site.verification.lock().clone(),
     };
     visit.show("Audit trail", &page)
 }

@@ -7,13 +7,14 @@ use askama::Template;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::{self, Expiry, ExpiryKind, Member, RegionStatus};
 use keystead_aws_client::now;
+use keystead_cluster_client::words::Name;
 use keystead_health::{Answer, Finding, Severity, Status};
 use keystead_review_api::{Disk, GetClusterHealth, GetNodeHealth, NodeHealth, Traffic, action};
 
 use super::visit::{Outcome, Part, Visit};
 use crate::plot::Plot;
 use crate::problem::Problem;
-use crate::text::{DAY_MS, Name, Time, duration};
+use crate::text::{DAY_MS, Time, duration};
 
 /// A cluster without a majority would hold the page up for longer.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);

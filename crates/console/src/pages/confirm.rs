@@ -2,6 +2,10 @@
 
 use askama::Template;
 use keystead_aws_client::{json_string_field, may_be_done};
+use keystead_cluster_client::preview::Preview;
+use keystead_cluster_client::public_key_warning;
+use keystead_cluster_client::usage::Usage;
+use keystead_cluster_client::words::{Actions, Name};
 use keystead_crypto::random;
 use keystead_review_api::{GetKeyDetails, KeyDetails, LastUse, PreviewKeyChange, action};
 use keystead_types::lower_hex;
@@ -11,11 +15,8 @@ use super::key::usage_of;
 use super::visit::{Allowed, Answer, Notice, Outcome, Part, Tone, Visit};
 use crate::change::{Change, read_new_key};
 use crate::form::{Form, key_link};
-use crate::preview::Preview;
 use crate::problem::Problem;
-use crate::public_key_use::public_key_warning;
-use crate::text::{Actions, Kind, Name, Time};
-use crate::usage::Usage;
+use crate::text::{Kind, Time};
 
 #[derive(Template)]
 #[template(path = "confirm.html")]

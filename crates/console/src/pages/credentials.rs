@@ -1,12 +1,13 @@
 //! The credentials of the account, of every kind.
 
 use askama::Template;
+use keystead_cluster_client::words::Name;
 use keystead_review_api::action;
 use keystead_review_api::credentials::{Credential, CredentialPage, ListCredentials};
 use keystead_types::CredentialKind;
 
 use super::visit::{Outcome, Visit};
-use crate::text::{Name, Time};
+use crate::text::Time;
 
 #[derive(Template)]
 #[template(path = "credentials.html")]

@@ -2,12 +2,13 @@
 
 use askama::Template;
 use keystead_aws_client::error_code;
+use keystead_cluster_client::words::Name;
 use keystead_review_api::{ExplainAccess, Explanation, KeyDetails, ListPrincipals, action};
 
 use super::visit::{Allowed, Outcome, Part, Visit};
 use crate::form::{Form, key_link, link};
 use crate::problem::Problem;
-use crate::text::{KeyName, Name};
+use crate::text::KeyName;
 
 const USUAL_ACTIONS: [&str; 8] = [
     "kms:Decrypt",

@@ -5,12 +5,12 @@ use keystead_audit_api::Search;
 use keystead_audit_client::{Coverage, csv, next_page};
 use keystead_audit_store::escape_invisible;
 use keystead_aws_client::now;
+use keystead_cluster_client::{AccountTrail, Backend};
 use keystead_policy::action;
 use serde_json::json;
 
 use super::audit::read_search;
 use super::visit::{Answer, Outcome, Visit};
-use crate::backend::{AccountTrail, Backend};
 use crate::problem::Problem;
 use crate::text::Time;
 

@@ -1,10 +1,10 @@
 //! Downloads the inventory of the account's keys.
 
 use keystead_aws_client::now;
+use keystead_cluster_client::inventory::{self, FileFormat, Filter, Shortfalls};
 use keystead_policy::action;
 
 use super::visit::{Answer, Outcome, Visit};
-use crate::inventory::{self, FileFormat, Filter, Shortfalls};
 use crate::problem::Problem;
 use crate::text::Time;
 

@@ -3,6 +3,8 @@
 use std::borrow::Borrow;
 
 use askama::Template;
+use keystead_cluster_client::usage::{Usage, Use, Who};
+use keystead_cluster_client::words::{Actions, Name, is_use};
 use keystead_policy::{Action, action};
 use keystead_review_api::{
     KeyAccess, KeyDetails, KeyMetadata, ListKeyAccess, PrincipalAccess, PrincipalKind, action,
@@ -12,8 +14,7 @@ use super::own_rights::OwnRights;
 use super::trial::TrialForm;
 use super::visit::{Allowed, Outcome, Part, Visit};
 use crate::form::link;
-use crate::text::{Actions, Described, KeyName, Kind, Name, Time, is_use};
-use crate::usage::{Usage, Use, Who};
+use crate::text::{Described, KeyName, Kind, Time};
 
 #[derive(Template)]
 #[template(path = "key.html")]

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
+use keystead_cluster_client::public_key_warning;
+use keystead_cluster_client::words::Name;
 use keystead_policy::action;
 use keystead_review_api::{KeyOrder, KeyPage, KeySummary, SearchKeys};
 
 use super::visit::{Outcome, Visit};
 use crate::form::key_link;
 use crate::problem::Problem;
-use crate::public_key_use::public_key_warning;
-use crate::text::{Described, KeyName, Name, STATES, Time, USAGES};
+use crate::text::{Described, KeyName, STATES, Time, USAGES};
 
 const ORDERS: [(&str, &str, KeyOrder); 5] = [
     ("", "By alias", KeyOrder::Alias),

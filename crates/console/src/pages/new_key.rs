@@ -1,12 +1,12 @@
 //! The form for a new key. The browser posts it, because a policy may be too long for an address.
 
 use askama::Template;
+use keystead_cluster_client::words::Name;
 use keystead_policy::action;
 
 use super::confirm;
 use super::visit::{Outcome, Visit};
 use crate::form::Form;
-use crate::text::Name;
 
 /// The key spec and the key usage of the usual kinds of keys, and their names.
 const KINDS: [(&str, &str); 10] = [

@@ -1,13 +1,13 @@
 //! For a user who may not see all of a key's page: what they may do, and what the page hides.
 
 use askama::Template;
+use keystead_cluster_client::key_users;
+use keystead_cluster_client::words::{Name, is_use};
 use keystead_policy::actions::Keys;
 use keystead_policy::{Action, action};
 use keystead_review_api::{KeyDetails, KeyMetadata, action};
 
 use super::visit::{Allowed, Visit};
-use crate::key_users;
-use crate::text::{Name, is_use};
 
 #[derive(Template)]
 #[template(path = "own_rights.html")]

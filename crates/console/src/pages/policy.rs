@@ -2,6 +2,9 @@
 
 use askama::Template;
 use keystead_aws_client::{error_code, may_be_done};
+use keystead_cluster_client::policy_edit::{readable, with_allowance};
+use keystead_cluster_client::preview::{PAGES_IN_CONSOLE, Preview};
+use keystead_cluster_client::words::{Actions, Name, command};
 use keystead_crypto::digest::sha256;
 use keystead_policy::action;
 use keystead_review_api::{KeyDetails, KeyPolicy, action};
@@ -10,10 +13,8 @@ use serde_json::json;
 
 use super::visit::{Allowed, Notice, Outcome, Tone, Visit};
 use crate::form::key_link;
-use crate::policy_edit::{readable, with_allowance};
-use crate::preview::{PAGES_IN_CONSOLE, Preview};
 use crate::problem::Problem;
-use crate::text::{Actions, KeyName, Kind, Name, Time, command};
+use crate::text::{KeyName, Kind, Time};
 
 /// How many lines before and after a mistake are shown.
 const CONTEXT_LINES: usize = 2;

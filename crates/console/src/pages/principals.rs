@@ -2,6 +2,7 @@
 
 use askama::Template;
 use keystead_aws_client::now;
+use keystead_cluster_client::words::{Actions, Name};
 use keystead_policy::action;
 use keystead_review_api::{
     AccessKey, ListPrincipals, ListReachableKeys, PrincipalSummary, Principals, ReachableKeys,
@@ -10,7 +11,7 @@ use keystead_review_api::{
 
 use super::visit::{Outcome, Visit};
 use crate::form::{key_link, link};
-use crate::text::{Actions, DAY_MS, Described, KeyName, Kind, Name, Time, duration};
+use crate::text::{DAY_MS, Described, KeyName, Kind, Time, duration};
 
 /// An access key of this age is marked.
 const OLD_MS: u64 = 90 * DAY_MS;

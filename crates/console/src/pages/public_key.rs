@@ -2,6 +2,7 @@
 
 use askama::Template;
 use keystead_aws_client::json_string_field;
+use keystead_cluster_client::words::public_key_pem;
 use keystead_policy::action;
 use keystead_review_api::KeySummary;
 use serde_json::json;
@@ -9,7 +10,7 @@ use serde_json::json;
 use super::visit::{Allowed, Answer, Outcome, Visit};
 use crate::form::key_link;
 use crate::problem::Problem;
-use crate::text::{KeyName, public_key_pem};
+use crate::text::KeyName;
 
 #[derive(Template)]
 #[template(path = "public_key.html")]

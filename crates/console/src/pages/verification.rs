@@ -1,13 +1,11 @@
 //! Verifies the audit trails of all members, as `keystead audit verify` does.
 
-use std::sync::PoisonError;
-
 use keystead_audit_api::{Request, Status};
 use keystead_audit_client::{Coverage, Verified, ask, coverage_since, verify_member};
 use keystead_aws_client::now;
+use keystead_cluster_client::ClusterTrail;
 
 use super::visit::{Notice, Outcome, Tone, Verification, VerificationLine, Visit};
-use crate::backend::ClusterTrail;
 use crate::text::counted;
 
 pub(super) async fn run(visit: &Visit<'_>) -> Outcome {
@@ -23,8 +21,7 @@ pub(super) async fn run(visit: &Visit<'_>) -> Outcome {
     for detail in coverage.sentences() {
         lines.push(VerificationLine { name: "gap".to_owned(), tone, detail });
     }
-    *visit.site.verification.lock().unwrap_or_else(PoisonError::into_inner) =
-        Some(Verification { time: now().0, lines });
+    *visit.site.verification.lock() = Some(Verification { time: now().0, lines });
     Ok(visit.finish(notice, "audit".to_owned()))
 }
 

@@ -1,21 +1,22 @@
 //! What all pages share: the visitor, and the ways in which a request ends.
 
 use std::borrow::Borrow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use askama::Template;
 use http::StatusCode;
+use keystead_cluster_client::Backend;
 use keystead_policy::Action;
 use keystead_review_api::{Caller, GetCaller, GetKeyDetails, KeyDetails};
+use parking_lot::Mutex;
 
-use crate::backend::Backend;
 use crate::confirmations::Confirmations;
 use crate::form::Form;
 use crate::frame::Frame;
 pub(super) use crate::frame::{Notice, Tone};
 use crate::problem::Problem;
 pub(super) use crate::responses::Answer;
-use crate::text::Name;
+use keystead_cluster_client::words::Name;
 
 /// What belongs to one visitor. The team's console makes a new one for each request.
 pub(crate) struct Site {
@@ -51,7 +52,7 @@ impl Site {
     }
 
     pub fn take_notice(&self) -> Option<Notice> {
-        self.notice.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.notice.lock().take()
     }
 }
 
@@ -149,7 +150,7 @@ impl<'a> Visit<'a> {
 
     /// Ends a change, and leads to the page that shows its result.
     pub fn finish(&self, notice: Notice, next: String) -> Answer {
-        *self.site.notice.lock().unwrap_or_else(PoisonError::into_inner) = Some(notice);
+        *self.site.notice.lock() = Some(notice);
         Answer::Redirect(next)
     }
 }

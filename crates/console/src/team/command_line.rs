@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use keystead_aws_client::client_settings::{ClientSettings, SettingsFormat};
 use keystead_aws_client::transport::read_certificates;
+use keystead_cluster_client::words::pem;
 use keystead_review_api::Caller;
 
 use super::context::Exchange;
@@ -16,7 +17,7 @@ use super::entrance::{self, Message};
 use super::settings::Settings;
 use crate::frame::{COMMAND_LINE, Frame};
 use crate::responses::Answer;
-use crate::text::{Time, pem};
+use crate::text::Time;
 
 #[derive(Template)]
 #[template(path = "command_line.html")]

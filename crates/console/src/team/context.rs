@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::HeaderMap;
 use keystead_aws_client::Route;
 use keystead_sign_in::Cluster;
+use parking_lot::Mutex;
 
 use super::cookies::Cookies;
 use super::provider_cache::ProviderCache;
@@ -46,7 +47,7 @@ impl Shared {
     }
 
     pub fn may_warn(&self, kind: &'static str) -> bool {
-        let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned_at = self.warned_at.lock();
         let is_due = warned_at.get(kind).is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
         if is_due {
             warned_at.insert(kind, Instant::now());

@@ -2,6 +2,7 @@
 
 use askama::{DynTemplate, Template};
 use http::StatusCode;
+use keystead_cluster_client::words::Name;
 use keystead_review_api::Caller;
 use keystead_sign_in::{Cause, Failure};
 
@@ -11,7 +12,6 @@ use super::guard::Refusal;
 use crate::form::Form;
 use crate::frame::{Frame, Notice};
 use crate::responses::Answer;
-use crate::text::Name;
 
 /// A few sentences, and the ways on.
 #[derive(Template, Default)]

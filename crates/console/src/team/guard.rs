@@ -2,7 +2,7 @@
 
 use http::{Method, Request, header};
 
-use super::settings::PublicUrl;
+use keystead_sign_in::PublicUrl;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refusal {

@@ -31,7 +31,7 @@ use crate::form::{Form, MAX_FORM_BYTES, has_too_many_fields};
 use crate::responses::{self, FullResponse, add_security_headers, with_header};
 use context::{Exchange, Shared};
 use destination::Destination;
-pub use settings::{PublicUrl, Settings};
+pub use settings::Settings;
 
 const FORM_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -110,7 +110,7 @@ async fn respond(exchange: &mut Exchange<'_>, request: &mut Request<RequestBody>
     let answer = match (&method, path) {
         (&Method::GET, "/") => entrance::home(exchange, &Form::parse(&form)),
         (&Method::GET, "/sign-in") => sign_in::begin(exchange, &Form::parse(&form)).await,
-        (&Method::GET, settings::CALLBACK_PATH) => sign_in::finish(exchange, query).await,
+        (&Method::GET, keystead_sign_in::CALLBACK_PATH) => sign_in::finish(exchange, query).await,
         (&Method::POST, "/sign-out") => sign_in::end(exchange).await,
         _ => match Destination::of_request(path, query) {
             Some(destination) => visit::show(exchange, &method, destination, &form).await,

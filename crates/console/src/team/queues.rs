@@ -4,8 +4,9 @@
 //! shared places. Nothing is refused, and nothing is remembered once its request has ended.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 type ByParty = Arc<Mutex<HashMap<String, Arc<Semaphore>>>>;
@@ -31,7 +32,7 @@ impl Queues {
 
     pub async fn wait(&self, party: &str) -> Turn {
         let queue = {
-            let mut all = self.by_party.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.by_party.lock();
             let new = || Arc::new(Semaphore::new(self.places_of_one));
             all.entry(party.to_owned()).or_insert_with(new).clone()
         };
@@ -46,7 +47,7 @@ impl Queues {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let mut all = self.by_party.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.by_party.lock();
         self.permits.clear();
         self.queue = None;
         if all.get(&self.party).is_some_and(|queue| Arc::strong_count(queue) == 1) {
@@ -69,7 +70,7 @@ mod tests {
         assert_eq!(running.len(), 2);
         assert!(queues.wait("colleague").now_or_never().is_some());
         drop((running, flood));
-        assert!(queues.by_party.lock().unwrap().is_empty());
+        assert!(queues.by_party.lock().is_empty());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use http::{Method, StatusCode};
 use keystead_aws_client::error_code;
+use keystead_cluster_client::{AccountAccess, Backend};
 use keystead_review_api::{Caller, GetCaller};
 use keystead_sign_in::{Cause, Cluster, Failure};
 
@@ -10,7 +11,6 @@ use super::context::Exchange;
 use super::cookies::RoleSession;
 use super::destination::{Destination, Role};
 use super::entrance::{self, Message};
-use crate::backend::{AccountAccess, Backend};
 use crate::form::Form;
 use crate::frame::COMMAND_LINE;
 use crate::pages::{self, Site};

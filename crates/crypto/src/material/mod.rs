@@ -111,7 +111,7 @@ impl KeyMaterial {
     }
 
     /// Encodes the key material for wrapping: one byte for the kind, then the secret (see
-    /// `docs/internals/cryptography.md`). The result is not encrypted.
+    /// `docs/guarantees/cryptography.md`). The result is not encrypted.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let secret = self.secret();
         let mut bytes = Zeroizing::new(Vec::with_capacity(1 + secret.len()));

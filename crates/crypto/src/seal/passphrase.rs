@@ -1,5 +1,5 @@
 //! The passphrase seal: its key is derived with Argon2id (RFC 9106), or with PBKDF2 (SP 800-132),
-//! which FIPS 140 approves. Every build opens both. `docs/internals/cryptography.md` has the
+//! which FIPS 140 approves. Every build opens both. `docs/guarantees/cryptography.md` has the
 //! parameters' format.
 
 use std::num::NonZeroU32;

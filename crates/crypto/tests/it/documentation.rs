@@ -1,4 +1,4 @@
-//! Checks that the table of key specs in `docs/internals/cryptography.md` matches the code.
+//! Checks that the table of key specs in `docs/guarantees/cryptography.md` matches the code.
 //!
 //! After a change, `cargo test -p keystead-crypto -- --ignored write_table` writes it.
 
@@ -8,7 +8,7 @@ use std::fs;
 use keystead_crypto::spec::{self, SigningEntry, UsageAlgorithms};
 use keystead_types::KeySpec;
 
-const DOCUMENT: &str = "../../docs/internals/cryptography.md";
+const DOCUMENT: &str = "../../docs/guarantees/cryptography.md";
 const BEGIN_MARKER: &str =
     "<!-- The table of crates/crypto/src/spec.rs; do not edit by hand. -->\n";
 const END_MARKER: &str = "<!-- End of the table. -->\n";

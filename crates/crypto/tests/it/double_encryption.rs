@@ -1,4 +1,4 @@
-//! Builds ciphertexts of custom key stores as `docs/internals/cryptography.md` describes them.
+//! Builds ciphertexts of custom key stores as `docs/guarantees/cryptography.md` describes them.
 //! Stored ciphertexts depend on every byte of this format.
 
 use aws_lc_rs::{digest, hmac};

@@ -1,19 +1,20 @@
 //! The plugin's operations: Status, Encrypt and Decrypt.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_api::kms;
 use keystead_crypto::blob::ParsedBlob;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status};
+use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
 
 use super::failover_client::FailoverClient;
 use crate::monitoring::{Gateway, Outcome, Readiness};
-use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
 
 #[allow(clippy::all, unused_qualifications, reason = "generated")]
 mod v2 {
@@ -83,7 +84,7 @@ impl Plugin {
             self.unwrap_key(request, deadline).await.map(|_| key_id)
         };
         let result = probing.await;
-        let mut healthy_key_id = self.healthy_key_id.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut healthy_key_id = self.healthy_key_id.lock();
         if let Some(key_id) = result.as_ref().ok().filter(|id| healthy_key_id.as_ref() != Some(id))
         {
             tracing::info!(key_id, "the key works");

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{FutureExt, stream};
+use keystead_net::accept::next_unix;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -59,12 +60,7 @@ pub async fn serve(
     grace: Duration,
 ) -> Result<()> {
     let incoming = stream::unfold(listener, |listener| async {
-        let accepted = listener.accept().await.map(|(stream, _)| AnyAuthority::new(stream));
-        if accepted.is_err() {
-            // Back off: the process has most likely run out of file descriptors.
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        Some((accepted, listener))
+        Some((std::io::Result::Ok(AnyAuthority::new(next_unix(&listener).await)), listener))
     });
     let stop = stop.shared();
     let server = Server::builder().add_routes(routes);

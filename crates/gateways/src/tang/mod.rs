@@ -1,7 +1,7 @@
 //! A Tang server for Clevis, with which machines unlock their disks.
 //!
 //! Its callers are anonymous, so it runs in its own process as an ordinary client of the cluster.
-//! It holds neither key material nor state. `docs/adr/0015-tang-is-a-gateway.md` has the design.
+//! It holds neither key material nor state. `contributing/decisions.md#15-tang-is-a-gateway` has the design.
 
 mod api;
 mod cluster;

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -42,7 +43,7 @@ impl RateLimit {
 
     /// Takes a token from both buckets, or from neither.
     pub(super) fn admit(&self, address: IpAddr, now: Instant) -> Result<(), Exceeded> {
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.buckets.lock();
         if now >= buckets.swept_at + MINUTE {
             buckets.by_address.retain(|_, full_at| *full_at > now);
             buckets.swept_at = now;
@@ -87,7 +88,7 @@ mod tests {
         let (limit, start) = (limit(1, 100), Instant::now());
         for number in 0..100_000 {
             let _ = limit.admit(address(number), start + Duration::from_millis(50) * number);
-            assert!(limit.buckets.lock().unwrap().by_address.len() <= 300);
+            assert!(limit.buckets.lock().by_address.len() <= 300);
         }
     }
 }

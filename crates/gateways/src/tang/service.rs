@@ -1,7 +1,7 @@
 //! The HTTP side of the gateway: addresses, limits, paths and the log.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use keystead_net::body::{self, BodyError, RequestBody};
 use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, ResponseFuture, Service, TlsSession};
 use keystead_net::proxies::Proxies;
+use parking_lot::Mutex;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::rate_limit::{Exceeded, RateLimit};
@@ -164,7 +165,7 @@ impl TangService {
     }
 
     fn warn_of_limit(&self, client: IpAddr, exceeded: Exceeded) {
-        let mut last = self.warned_of_limit_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.warned_of_limit_at.lock();
         if last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *last = Some(Instant::now());
             let option = match exceeded {

@@ -1,12 +1,12 @@
 //! The credentials with which AWS KMS signs its requests to this external key store (XKS) proxy.
 
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_sigv4::{self as sigv4, ExpectedScope, SigningKey};
 use keystead_test_hooks::{shift_clock, skew_clock};
 use keystead_types::UnixMillis;
+use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 use super::refusal::Refusal;
@@ -31,7 +31,7 @@ impl Credentials {
     pub fn reload(&self) {
         match read(&self.path) {
             Ok(new) => {
-                *self.entries.write().unwrap_or_else(PoisonError::into_inner) = new;
+                *self.entries.write() = new;
                 tracing::info!("SIGHUP: the credentials were read again");
             }
             Err(error) => {
@@ -52,7 +52,7 @@ impl Credentials {
         // Hide the access key id from `verify`, which applies IAM's rule that an id beginning with
         // `ASIA` needs a session token. The prefix of an XKS id has no meaning.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
-        let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.entries.read();
         let mut refusal = Refusal::UnknownAccessKey;
         for (_, secret) in entries.iter().filter(|(id, _)| id == claim.access_key_id) {
             let key = SigningKey::derive(secret, claim.scope_date, claim.region, claim.service);

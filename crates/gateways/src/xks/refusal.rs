@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_sigv4::Rejection;
+use parking_lot::Mutex;
 
 /// Anyone can send requests, so each reason is logged at most once in this interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -59,7 +59,7 @@ pub struct RefusalLog(Mutex<HashMap<Refusal, Instant>>);
 
 impl RefusalLog {
     pub(super) fn log(&self, refusal: Refusal, peer: Option<IpAddr>) {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         if logged.get(&refusal).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged.insert(refusal, Instant::now());
             let (peer, reason) = (peer.map(tracing::field::display), refusal.reason());

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
+use keystead_admin::AdminSocket;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
 use keystead_api::Wire;
-use keystead_server::admin::AdminSocket;
 use tokio::time::timeout;
 
 use self::network::node_name;

@@ -1,7 +1,7 @@
 //! A simulated host: a disk, a clock, an address, and the node that runs on the host.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fastrand::Rng;
 use futures::FutureExt;
@@ -11,6 +11,7 @@ use keystead_raft::{
     Member, Node, NodeMetadata, NodeOptions, Role, SimStore, SnapshotStore, StartError,
 };
 use keystead_types::{Incarnation, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -282,7 +283,7 @@ impl Host {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fastrand::Rng;
 use keystead_raft::Inbox;
 use keystead_raft::traits::ConnectionPurpose;
 use keystead_types::{Incarnation, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::derive_seed;
 
@@ -189,7 +189,7 @@ impl Network {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

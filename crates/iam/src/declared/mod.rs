@@ -1,4 +1,4 @@
-//! Implements `keystead apply`: makes accounts and IAM match the state that an operator declares.
+//! Implements `keystead access apply`: makes accounts and IAM match the state that an operator declares.
 //!
 //! ```text
 //! DeclaredState ─ planner ─► what differs ─ dry run on a copy of the View ─► Plan ─ run ─► commands

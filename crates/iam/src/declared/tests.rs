@@ -1,4 +1,4 @@
-//! Tests `keystead apply` when IAM is changed between making a plan and running it.
+//! Tests `keystead access apply` when IAM is changed between making a plan and running it.
 
 use std::sync::Arc;
 

@@ -1,14 +1,14 @@
 //! Fetches a stored AES key that the node itself uses for a client.
 
+use keystead_kmip_wire::codes::{ObjectType, State, algorithm};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::Value;
 use keystead_stored_keys::{Fetched, Use};
 
 use super::call::Call;
-use crate::codes::{ObjectType, State, algorithm};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::{self, Object};
-use crate::tags;
-use crate::ttlv::Value;
 
 /// Each has the value of its bit in Cryptographic Usage Mask.
 #[derive(Clone, Copy, PartialEq, Eq)]

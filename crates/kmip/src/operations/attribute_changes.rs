@@ -1,14 +1,15 @@
 //! Add Attribute, Modify Attribute and Delete Attribute.
 
+use keystead_kmip_wire::attribute_rules::Setter;
+use keystead_kmip_wire::codes::{Operation, Reason, State};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::Item;
+
 use super::call::{Call, Response, id_item};
-use crate::attribute_rules::Setter;
 use crate::attributes::{Attribute, AttributeName};
-use crate::codes::{Operation, Reason, State};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::Object;
-use crate::tags;
-use crate::ttlv::Item;
 
 pub(super) async fn add(call: &mut Call<'_>, payload: Fields) -> Response {
     let (id, attribute) = read(call, payload)?;

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use keystead_kmip_wire::codes::{Operation, Reason};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::Item;
 use keystead_state::may_share_name;
 use keystead_state::proto::{ChangeStoredKeys, StoredKeyRecord};
 use keystead_stored_keys::{Scope, Step, action};
 
 use crate::bookmarks::Bookmarks;
-use crate::codes::{Operation, Reason};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::{self, Object};
-use crate::tags;
-use crate::ttlv::Item;
 
 /// The fields of a Response Payload.
 pub(crate) type Response = Result<Vec<Item>, Fault>;

@@ -2,20 +2,20 @@
 
 use keystead_api::kms::DataKeyPairSpec;
 use keystead_crypto::{random, rsa_encoding};
+use keystead_kmip_wire::attribute_rules::Setter;
+use keystead_kmip_wire::codes::{ObjectType, Operation, Reason, algorithm, key_format, link_type};
+use keystead_kmip_wire::ttlv::{Item, Value};
+use keystead_kmip_wire::{tags, take_key_value_attributes};
 use keystead_state::proto::{ChangeStoredKeys, NewStoredKey};
 use keystead_stored_keys::{Step, action};
 use keystead_types::RequestId;
 
 use super::call::{Call, Response, id_item, names_to_reserve};
-use crate::attribute_rules::Setter;
 use crate::attributes::Attributes;
-use crate::codes::{ObjectType, Operation, Reason, algorithm, key_format, link_type};
 use crate::fault::Fault;
 use crate::fields::Fields;
-use crate::key_block::{Frame, take_key_value_attributes};
+use crate::key_block::Frame;
 use crate::object::{self, Object};
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 /// Re-key with an Offset moves these dates along with the Activation Date.
 const LIFE_CYCLE_DATES: [u32; 4] = [

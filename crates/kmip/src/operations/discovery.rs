@@ -1,11 +1,12 @@
 //! Discover Versions and Query. They tell nothing about any object.
 
+use keystead_kmip_wire::codes::{ObjectType, Operation};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
+
 use super::call::{Call, Response};
-use crate::codes::{ObjectType, Operation};
 use crate::fault::Fault;
 use crate::fields::{Fields, wrong_type};
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 /// The versions 1.x that Keystead serves, the latest first.
 pub(crate) const MINOR_VERSIONS: [i32; 5] = [4, 3, 2, 1, 0];

@@ -2,16 +2,16 @@
 
 use keystead_crypto::client_cipher::{self, BLOCK_LEN, Mode};
 use keystead_crypto::{fips, random};
+use keystead_kmip_wire::codes::{Reason, algorithm};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_stored_keys::Use;
 
 use super::aes_key::{self, Purpose};
 use super::call::{Call, Response, id_item};
-use crate::codes::{Reason, algorithm};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object;
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 const CBC: u32 = 1;
 const GCM: u32 = 9;

@@ -1,15 +1,15 @@
 //! Activate, Revoke and Destroy.
 
+use keystead_kmip_wire::codes::{Operation, Reason, State};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_state::proto::{ChangeStoredKeys, StoredKeyUpdate};
 use keystead_stored_keys::{Step, action, update_of};
 
 use super::call::{Call, Response, id_item};
-use crate::codes::{Operation, Reason, State};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::{self, Object};
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 /// The values of Revocation Reason Code that say that a key is compromised.
 const COMPROMISES: [u32; 2] = [2, 3];

@@ -4,6 +4,9 @@
 use std::sync::Arc;
 
 use keystead_crypto::digest::sha256;
+use keystead_kmip_wire::codes::{Operation, Reason};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value, encode_all};
 use keystead_state::View;
 use keystead_state::proto::StoredKeyRecord;
 use keystead_stored_keys::{Step, action};
@@ -12,12 +15,9 @@ use keystead_types::KeyId;
 use super::call::{Call, Response, id_item};
 use crate::attributes::{self, Attribute, Attributes};
 use crate::bookmarks::Bookmark;
-use crate::codes::{Operation, Reason};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::{Object, is_object};
-use crate::tags;
-use crate::ttlv::{Item, Value, encode_all};
 
 const MAX_FOUND: usize = 10_000;
 /// This bounds the cost of looking at one object.

@@ -12,8 +12,8 @@ mod reading;
 mod wrapping;
 
 use futures::future::BoxFuture;
+use keystead_kmip_wire::codes::Operation;
 
-use crate::codes::Operation;
 use crate::fields::Fields;
 
 pub(crate) use call::{Call, Response, names_to_reserve};

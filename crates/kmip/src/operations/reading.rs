@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use keystead_kmip_wire::codes::{Operation, Reason};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_stored_keys::{Fetched, Use};
 
 use super::call::{Call, Response, id_item};
 use super::wrapping::Wrapping;
 use crate::attributes::{Attribute, attributes_named, take_attribute_names};
-use crate::codes::{Operation, Reason};
 use crate::fault::Fault;
 use crate::fields::Fields;
 use crate::object::{self, Object};
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 const NOT_WRAPPED: u32 = 1;
 

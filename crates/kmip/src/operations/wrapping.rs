@@ -1,15 +1,15 @@
 //! The Key Wrapping Specification of Get: wraps a key under a stored AES key of the same client.
 
 use keystead_crypto::client_cipher;
+use keystead_kmip_wire::codes::{Reason, algorithm};
+use keystead_kmip_wire::tags;
+use keystead_kmip_wire::ttlv::{Item, Value};
 
 use super::aes_key::{self, Purpose};
 use super::call::{Call, id_item};
 use crate::attributes::{Attribute, attributes_named, take_attribute_names};
-use crate::codes::{Reason, algorithm};
 use crate::fault::Fault;
 use crate::fields::Fields;
-use crate::tags;
-use crate::ttlv::{Item, Value};
 
 const METHOD_ENCRYPT: u32 = 1;
 const NO_ENCODING: u32 = 1;

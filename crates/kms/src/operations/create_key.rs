@@ -1,9 +1,9 @@
 //! CreateKey: creates a key, which is usable at once unless its key material must be imported.
 
 use keystead_access::conditions::KeyProperties;
-use keystead_access::copy_proof::{CopyProof, ORIGINAL_TAG};
 use keystead_access::transit_input::{NewKey, TransitInput};
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_crypto::copy_proof::{CopyProof, ORIGINAL_TAG};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_policy::{action, condition};

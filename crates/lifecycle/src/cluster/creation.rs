@@ -1,7 +1,6 @@
 //! The request to create a cluster. Nodes that wait for it cannot take the loss of all their disks
 //! for a first start.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -9,6 +8,7 @@ use keystead_raft::peer::join::{
     self, Creation, EarlierCluster, Greeting, JoinRequestError, JoinSecret,
 };
 use keystead_raft::peer::resolve_addresses;
+use parking_lot::Mutex;
 
 /// A request lapses after this time, so one that the operator has interrupted has no later effect.
 const VALID_FOR: Duration = Duration::from_secs(10);
@@ -24,11 +24,11 @@ pub(super) struct CreationRequest(Mutex<Option<Instant>>);
 
 impl CreationRequest {
     pub(super) fn renew(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.0.lock() = Some(Instant::now());
     }
 
     pub(super) fn is_current(&self) -> bool {
-        let asked = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let asked = *self.0.lock();
         asked.is_some_and(|at| at.elapsed() < VALID_FOR)
     }
 }

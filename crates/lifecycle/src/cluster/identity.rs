@@ -1,8 +1,7 @@
 //! This node's certificate and key, in the subdirectory `peer` of its data directory.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -98,7 +97,7 @@ impl NodeKey {
         ];
         for (name, text) in files {
             let path = folder.join(name);
-            write_atomically(&path, text.as_bytes()).map_err(failed(path))?;
+            keystead_atomic_file::replace(&path, text.as_bytes()).map_err(failed(path))?;
         }
         tracing::info!(node = %self.node, folder = %folder.display(), "a certificate is in place");
         Ok(())
@@ -247,16 +246,6 @@ fn load_identity(
     let (authority, certificate) = (read(CA_FILE)?, read(CERT_FILE)?);
     NodeTlsIdentity::from_pem((cluster_identity, node), &authority, &certificate, &key)
         .map_err(|cause| IdentityFileError::InvalidFiles { dir: folder, cause })
-}
-
-/// Writes a file atomically, accessible only to its owner.
-pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let draft = path.with_extension("tmp");
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)
 }
 
 /// Encodes a certificate as PEM (RFC 7468).

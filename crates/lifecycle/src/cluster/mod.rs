@@ -29,7 +29,7 @@ pub use discovery::{
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
 pub use healing_records::enable_healing;
-pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem, write_atomically};
+pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem};
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
 pub use identity::{ensure_ca, read_member_claim};
 pub use join_handler::{MemberJoinHandler, issue_admission};

@@ -23,7 +23,7 @@ use zeroize::Zeroizing;
 use super::error::RenewalError;
 use super::rules::{Rounds, is_due, may_propose, operation, save};
 use super::signing::{SigningCa, to_pem};
-use crate::cluster::{Enrolment, write_atomically};
+use crate::cluster::Enrolment;
 
 const RENEWED_FILE: &str = "tls-renewed.crt";
 /// Has the issuer with its key, and then the machine's certificate, until the state has the issuer.
@@ -47,7 +47,7 @@ pub struct NodeRenewal {
 pub fn hand_over(data_dir: &Path, issuer: &str, certificate: &str) -> io::Result<()> {
     let text = Zeroizing::new([issuer, certificate].join("\n"));
     fs::create_dir_all(data_dir)?;
-    write_atomically(&data_dir.join(HANDOVER_FILE), text.as_bytes())?;
+    keystead_atomic_file::replace(&data_dir.join(HANDOVER_FILE), text.as_bytes())?;
     fs::File::open(data_dir)?.sync_all()
 }
 

@@ -1,7 +1,7 @@
 //! Renews the certificates of operators, and recognises the renewed ones.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use keystead_net::certificate_facts::{
     CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER, machine_time,
@@ -13,6 +13,7 @@ use keystead_state::proto::{
     OperatorExpiry, OperatorRenewal, RenewOperator, RenewalRecord, WrappedCa,
 };
 use keystead_types::UnixMillis;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 
 use super::error::RenewalError;
@@ -245,7 +246,7 @@ impl OperatorTrust {
     }
 
     fn waiting_notes(&self) -> MutexGuard<'_, Vec<OperatorExpiry>> {
-        self.waiting_notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting_notes.lock()
     }
 }
 

@@ -11,7 +11,6 @@ use keystead_state::{RENEWAL_VERSION, View};
 use keystead_types::{Incarnation, UnixMillis};
 
 use super::error::RenewalError;
-use crate::cluster::write_atomically;
 
 pub(super) const LIFETIME_MS: u64 = 365 * UnixMillis::DAY_MS;
 /// Renewal comes early, so that a cluster can be off, or an operator away, for most of a year.
@@ -48,7 +47,9 @@ pub fn operation(change: Change) -> Operation {
 /// On a slow disk, the sync would hold up a thread that heartbeats need.
 pub(super) async fn save(path: PathBuf, contents: Vec<u8>) -> Result<(), RenewalError> {
     let target = path.clone();
-    let written = tokio::task::spawn_blocking(move || write_atomically(&target, &contents)).await;
+    let written =
+        tokio::task::spawn_blocking(move || keystead_atomic_file::replace(&target, &contents))
+            .await;
     let written = written.unwrap_or_else(|error| Err(error.into()));
     written.map_err(|cause| RenewalError::Io { path, cause })
 }

@@ -103,7 +103,7 @@ struct Held {
     last_day: u64,
 }
 
-/// The rules of docs/operate/renewal.md, in days.
+/// The rules of docs/operate/certificates.md#how-nodes-renew-their-certificates, in days.
 #[derive(Default)]
 struct Judge {
     today: u64,

@@ -47,7 +47,7 @@ pub fn advice_on_unused_seals(
         format!(
             "Seal {id} still opens the root key, but this node does not use it. If `keystead seal \
              status` shows that no member does, it blocks the rotation of the root key: run \
-             `keystead seal remove {id}`. If others may have that seal, then run `keystead root \
+             `keystead seal remove {id}`. If others may have that seal, then run `keystead root-key \
              rotate`."
         )
     };

@@ -1,7 +1,6 @@
 //! Adds and removes seals while the Region runs.
 
 use std::path::PathBuf;
-use std::sync::PoisonError;
 
 use keystead_crypto::fips;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
@@ -63,8 +62,7 @@ pub async fn add_seal(
     let (root, id) = (server.keyring().wrap_root_key(&seal, cluster)?, seal.id().to_owned());
     if let Some((prepared, holders)) = prepared.filter(|_| !shares.is_empty()) {
         let (preconditions, shares) = prepared.begin(shares, holders)?;
-        *prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((root, preconditions));
+        *prepared.unconfirmed_seal.lock() = Some((root, preconditions));
         return Ok(CreatedSeal { id, shares, needs_confirmation: true });
     }
     add_wrapped_root_key(server, root, false).await?;
@@ -86,7 +84,7 @@ pub async fn confirm_seal(
     shares: &[String],
 ) -> Result<(), SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-    let root = prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let root = prepared.unconfirmed_seal.lock().clone();
     let (root, preconditions) =
         root.filter(|(root, _)| root.seal_id == id).ok_or(SealChangeError::PreparedSealNotFound)?;
     prepared.finish(&preconditions, &server.view())?;
@@ -101,7 +99,7 @@ pub async fn confirm_seal(
         }
     }
     add_wrapped_root_key(server, root, false).await?;
-    prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner).take();
+    prepared.unconfirmed_seal.lock().take();
     Ok(())
 }
 
@@ -191,7 +189,7 @@ pub fn seal_setup_warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     }
     if seals.iter().any(|seal| seal.is_refused) {
         warnings.push(
-            "fips.refuse_unapproved refuses some of these seals; `keystead report` lists them",
+            "fips.refuse_unapproved refuses some of these seals; `keystead cluster report` lists them",
         );
     }
     if seals.iter().all(|seal| SealKind::from_seal_id(&seal.id) == Some(SealKind::Kms)) {

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -13,6 +12,7 @@ use keystead_crypto::seal::{self, Seal, SealError, SealKind, WrappedRootKey};
 use keystead_raft::NodeMetadata;
 use keystead_raft::peer::join::{self, JoinRequestError, root_key_aad};
 use keystead_types::{ClientCertificate, ClusterId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::{AutomaticSeals, FailedAttempts, SecretCollector, SecretError, UnsealProgress};
@@ -316,7 +316,7 @@ async fn fetch_root_key(
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 fn first_working_seal(

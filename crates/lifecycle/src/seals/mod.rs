@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! start ─► try the automatic seals ─► one opens ─► root key ─► the node runs
-//!              │ none opens                           ▲             │ `keystead seal now`
+//!              │ none opens                           ▲             │ `keystead node seal`
 //!              └─► wait for a passphrase or shares ───┘             └─► a new process waits too
 //! ```
 

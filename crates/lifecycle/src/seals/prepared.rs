@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use keystead_crypto::keyring::RootKey;
@@ -11,6 +11,7 @@ use keystead_crypto::seal::shares::Share;
 use keystead_region::change_record::ChangeRecord;
 use keystead_state::View;
 use keystead_types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use zeroize::Zeroizing;
 
 use super::SealChangeError;
@@ -40,11 +41,11 @@ pub(super) struct Preconditions {
 
 impl PreparedChanges {
     pub fn note_added_file(&self, path: PathBuf) {
-        self.added_files.lock().unwrap_or_else(PoisonError::into_inner).push(path);
+        self.added_files.lock().push(path);
     }
 
     pub fn added_files(&self) -> Vec<PathBuf> {
-        self.added_files.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.added_files.lock().clone()
     }
 
     pub fn awaited_holders(&self) -> Vec<String> {
@@ -111,7 +112,7 @@ impl PreparedChanges {
     }
 
     fn handover(&self) -> MutexGuard<'_, Option<Handover>> {
-        let mut handover = self.handover.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handover = self.handover.lock();
         handover.take_if(|handover| handover.begun.elapsed() >= LIFETIME);
         handover
     }

@@ -7,14 +7,13 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_crypto::fips;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
-use keystead_crypto::random;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, passphrase};
+use keystead_crypto::{fips, random};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -77,8 +76,7 @@ pub async fn prepare_root_key(
         replaced_seal_ids: replaced,
         recipients: members,
     });
-    *prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner) =
-        Some(Arc::clone(&next));
+    *prepared.next_root_key.lock() = Some(Arc::clone(&next));
     Ok((next, shares))
 }
 
@@ -90,7 +88,7 @@ pub async fn rotate_root_key(
     prepared: &PreparedChanges,
     id: &str,
 ) -> Result<Vec<NodeId>, SealChangeError> {
-    let next = prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let next = prepared.next_root_key.lock().clone();
     let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootKeyNotFound)?;
     let view = latest_view(server).await?;
     prepared.finish(&next.preconditions, &view)?;
@@ -114,7 +112,7 @@ pub async fn rotate_root_key(
     };
     match server.propose_system_checked(command::Operation::RotateRoot(rotate)).await {
         Ok(()) => {
-            prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).take();
+            prepared.next_root_key.lock().take();
             Ok(unreached)
         }
         Err(RegionError::Unacknowledged(error)) => Err(SealChangeError::OutcomeUnknown(error)),

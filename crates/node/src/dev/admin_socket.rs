@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_server::admin::AdminSocket;
+use keystead_admin::AdminSocket;
 use tempfile::TempDir;
 use tokio::sync::watch;
 

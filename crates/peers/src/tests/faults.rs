@@ -1,13 +1,14 @@
 //! Tests that dropped, duplicated or delayed messages neither lose a change nor apply it twice.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fastrand::Rng;
 use keystead_region::region::RegionServer;
 use keystead_state::{Key, RegionPeer};
 use keystead_types::{KeyId, KeyState};
+use parking_lot::Mutex;
 
 use super::fixture::{
     REGION_A, REGION_B, TwoRegions, create_replicated_key, rotate_key, update_primary_region,
@@ -42,7 +43,7 @@ impl UnreliableTransport {
         if self.faults_disabled.load(Ordering::Relaxed) {
             return Fault::None;
         }
-        let mut random = self.rng.lock().unwrap();
+        let mut random = self.rng.lock();
         match random.usize(0..10) {
             0 | 1 => Fault::DropRequest,
             2 | 3 => Fault::DropResponse,

@@ -1,6 +1,6 @@
 //! The test fixture: two connected Regions, and helpers for their keys.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_crypto::random;
@@ -11,7 +11,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, RegionPeer};
 use keystead_types::{AccountId, KeyId, KeySpec, KeyState, KeyUsage, Origin, Region};
-
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use crate::transport::{LocalRegionTransport, RegionTransport};
@@ -49,11 +49,11 @@ pub(super) enum MessageKind {
 
 impl Transcript {
     pub(super) fn all(&self) -> Vec<(MessageKind, Signed)> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 
     fn record(&self, kind: MessageKind, signed: &Signed) {
-        self.0.lock().unwrap().push((kind, signed.clone()));
+        self.0.lock().push((kind, signed.clone()));
     }
 }
 
@@ -126,7 +126,7 @@ impl TwoRegions {
     }
 
     pub(super) fn start_exchanges(&self) {
-        let mut tasks = self.tasks.lock().unwrap();
+        let mut tasks = self.tasks.lock();
         for exchange in [&self.exchange_a, &self.exchange_b] {
             tasks.spawn(Arc::clone(exchange).run());
         }

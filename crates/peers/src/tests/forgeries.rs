@@ -1,10 +1,11 @@
 //! Tests that a Region rejects forged and replayed messages.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use fastrand::Rng;
 use keystead_state::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::fixture::{
@@ -62,7 +63,7 @@ struct ForgingTransport {
 #[async_trait::async_trait]
 impl RegionTransport for ForgingTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        let lie = self.forged_welcome.lock().unwrap().take();
+        let lie = self.forged_welcome.lock().take();
         match lie {
             Some(lie) => Ok(lie),
             None => self.recorder.greet(peer, greeting).await,
@@ -70,7 +71,7 @@ impl RegionTransport for ForgingTransport {
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        let lie = self.forged_receipt.lock().unwrap().take();
+        let lie = self.forged_receipt.lock().take();
         match lie {
             // The delivery never reaches the peer.
             Some(lie) => Ok(lie),
@@ -156,14 +157,14 @@ async fn forged_and_replayed_responses_are_rejected() {
             forged_welcome: welcome,
             forged_receipt: receipt,
         });
-        liars.lock().unwrap().push(Arc::clone(&liar));
+        liars.lock().push(Arc::clone(&liar));
         liar
     })
     .await;
     let id = create_replicated_key(&world.a, REGION_B).await;
     world.deliver_all().await;
     let recorded = transcript.all();
-    let liar = Arc::clone(&liars.lock().unwrap()[0]);
+    let liar = Arc::clone(&liars.lock()[0]);
     assert!(rotate_key(&world.a, id).await);
     let peer = peer_record(&world.a, &world.b);
     let before = state_affected_by_messages(&world.a.view(), REGION_B, id);
@@ -178,7 +179,7 @@ async fn forged_and_replayed_responses_are_rejected() {
         let replayed = random.usize(0..4) == 0;
         let lie = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
         let place = if random.bool() { &liar.forged_welcome } else { &liar.forged_receipt };
-        *place.lock().unwrap() = Some(lie);
+        *place.lock() = Some(lie);
         believed += usize::from(world.exchange_a.exchange_once(&peer).await.is_ok());
     }
     assert_eq!(believed, 0);

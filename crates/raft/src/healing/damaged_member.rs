@@ -6,7 +6,7 @@ use futures::future::{self, BoxFuture};
 
 use crate::healer::HealingAct;
 use crate::log::acknowledged_entry;
-use crate::member_claim::MemberClaim;
+use crate::membership::member_claim::MemberClaim;
 use crate::node::Node;
 use crate::requests::Unavailable;
 

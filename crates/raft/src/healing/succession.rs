@@ -13,7 +13,7 @@ use openraft::ChangeMembers;
 use tokio::time::sleep;
 
 use crate::healer::HealingAct;
-use crate::membership::{change_in_progress, is_joint, next_voters, refused};
+use crate::membership::changes::{change_in_progress, is_joint, next_voters, refused};
 use crate::node_core::Core;
 use crate::requests::{MembershipChangeError, MembershipStatus};
 use crate::types::StoredMembership;

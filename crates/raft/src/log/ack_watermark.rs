@@ -5,11 +5,12 @@
 //! RocksDB, and a node whose Raft log or vote is behind the watermark does not start.
 //!
 //! Appends write the watermark without fsync, so it survives a process crash but may be outdated
-//! after a power failure. The other members then detect lost data (`crate::rollback_detection`).
+//! after a power failure. The other members then detect lost data (`crate::history::rollback_detection`).
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 
 use crate::proto_codec::{LogIdProto, ProtoCodec, VoteProto};
@@ -120,7 +121,7 @@ impl WatermarkStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, WatermarkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Group commit: one thread syncs the log once for all pending writes.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -67,7 +68,7 @@ impl Flusher {
         let Some(thread) = &self.thread else {
             return self.syncer.sync_without_thread(done);
         };
-        let sender = thread.waiter_tx.lock().unwrap_or_else(PoisonError::into_inner);
+        let sender = thread.waiter_tx.lock();
         let refused = match &*sender {
             Some(sender) => sender.send(done).err().map(|error| error.0),
             None => Some(done),
@@ -80,8 +81,8 @@ impl Flusher {
     /// Stops the thread after it has completed all waiters.
     pub(super) fn stop(&self) {
         let Some(thread) = &self.thread else { return };
-        thread.waiter_tx.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let handle = thread.handle.lock().unwrap_or_else(PoisonError::into_inner).take();
+        thread.waiter_tx.lock().take();
+        let handle = thread.handle.lock().take();
         if let Some(handle) = handle
             && handle.join().is_err()
         {

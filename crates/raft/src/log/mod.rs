@@ -13,22 +13,23 @@ mod reader;
 
 use std::io;
 use std::ops::{Bound, RangeInclusive};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ack_watermark::{Watermark, WatermarkStore};
-use cache::Cache;
-use flusher::{Flusher, SyncWaiter};
 use openraft::storage::RaftLogStorage;
 use openraft::{LogState, RaftLogReader};
+use parking_lot::{Mutex, MutexGuard};
 
-use crate::election_grace::ElectionGrace;
+use crate::election::election_grace::ElectionGrace;
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
-use crate::landmark::Landmark;
+use crate::history::landmark::Landmark;
 use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
+use ack_watermark::{Watermark, WatermarkStore};
+use cache::Cache;
+use flusher::{Flusher, SyncWaiter};
 
 pub(crate) use ack_watermark::acknowledged_entry;
 pub(crate) use reader::LogReader;
@@ -141,7 +142,7 @@ impl LogStore {
 
     /// Returns the vote. It changes before this node grants a later one, or follows a later leader.
     pub(crate) fn vote(&self) -> Option<Vote> {
-        *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.shared.vote.lock()
     }
 
     /// Returns a number that grows before the vote changes, and before new entries can be read.
@@ -170,7 +171,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.version.fetch_add(1, Ordering::SeqCst);
-        *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner) = Some(*vote);
+        *self.shared.vote.lock() = Some(*vote);
         self.shared.election_grace.before_saving_vote(vote);
         let durable = {
             let mut state = self.shared.lock();
@@ -270,7 +271,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn write(&self, what: &str, batch: Batch) -> io::Result<()> {

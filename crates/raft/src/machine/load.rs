@@ -5,10 +5,10 @@
 
 use std::ops::{Bound, RangeInclusive};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Mutex, PoisonError};
 use std::{io, thread};
 
 use keystead_state::{LOAD_PHASES, ParsedRow, RowParser, UnreadableState, View, ViewLoader};
+use parking_lot::Mutex;
 
 use super::AppliedPosition;
 use super::rows::read_position;
@@ -86,7 +86,7 @@ impl Scanner<'_> {
 }
 
 fn parse_rows(scanner: &Mutex<Scanner<'_>>, codec: &Codec, mut parser: RowParser) {
-    let next_batch = || scanner.lock().unwrap_or_else(PoisonError::into_inner).next_batch();
+    let next_batch = || scanner.lock().next_batch();
     while let Some((rows, done)) = next_batch() {
         let parse = |(key, sealed): Row| {
             let value = codec.decrypt_row(&key, &sealed)?;

@@ -25,23 +25,23 @@ use keystead_state::{Applied, Command, StateDigest, View};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message;
-use rows::PendingRowChanges;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 use tokio::time::timeout;
-use unwritten::UnwrittenRows;
 
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
 use crate::health::Health;
-use crate::history::History;
-use crate::landmark::Landmark;
+use crate::history::landmark::Landmark;
+use crate::history::landmarks::History;
+use crate::membership::removed_members::RemovedMembers;
 use crate::node_metadata;
-use crate::removed_members::RemovedMembers;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{Batch, Store};
 use crate::types::{
     Entry, EntryOutcome, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use rows::PendingRowChanges;
+use unwritten::UnwrittenRows;
 
 pub(crate) use publisher::ViewPublisher;
 pub(crate) use replace::StateReplacer;

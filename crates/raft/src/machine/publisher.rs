@@ -1,9 +1,10 @@
 //! Publishes the current View to the rest of the process.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use keystead_state::{StateDigest, View};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::digests::RecentDigests;
@@ -55,7 +56,7 @@ impl ViewPublisher {
     }
 
     fn digests(&self) -> MutexGuard<'_, RecentDigests> {
-        self.digests.lock().unwrap_or_else(PoisonError::into_inner)
+        self.digests.lock()
     }
 
     /// Publishes a View that comes from a snapshot or a repair, not from applying log entries.

@@ -5,7 +5,9 @@
 //! crash, Raft applies the log up to that index before the node starts.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::AppliedPosition;
 use super::rows::{self, PendingRowChanges};
@@ -71,6 +73,6 @@ impl UnwrittenRows {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Gathered>> {
-        self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
+        self.gathered.lock()
     }
 }

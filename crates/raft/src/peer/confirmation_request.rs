@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 
 use super::join::{self, CALLER_LABEL, JoinRequestError, JoinSecret, RESPONDER_LABEL};
 use super::proto;
-use crate::member_claim::MemberClaim;
+use crate::membership::member_claim::MemberClaim;
 
 /// Succeeds if the member at `address` confirms the claim.
 pub fn ask_for_confirmation<'a>(

@@ -13,8 +13,8 @@ use openraft::raft::{
 use prost::Message;
 
 use super::proto;
-use crate::fork::Fork;
-use crate::member::Member;
+use crate::history::fork::Fork;
+use crate::membership::member::Member;
 use crate::proto_codec::ProtoCodec;
 use crate::requests::{
     AckReport, HistoryReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader,

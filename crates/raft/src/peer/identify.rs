@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::join::join_client_config;
-use crate::cluster_identity::{DNS_SUFFIX, node_dns_labels, parse_node_id};
+use crate::membership::cluster_identity::{DNS_SUFFIX, node_dns_labels, parse_node_id};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -37,9 +37,9 @@ use super::member_state::{self, OutgoingState, StateCaller};
 use super::proto::join_client::JoinClient;
 use super::proto::state_part::Part;
 use super::{ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
-use crate::member_claim::MemberClaim;
+use crate::membership::member_claim::MemberClaim;
 
-pub use crate::cluster_identity::root_key_aad;
+pub use crate::membership::cluster_identity::root_key_aad;
 
 /// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";

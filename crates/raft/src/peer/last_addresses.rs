@@ -9,9 +9,10 @@
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use keystead_types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 
 const FILE_NAME: &str = "member-addresses";
 /// Beyond this many, the members that moved longest ago are forgotten.
@@ -64,5 +65,5 @@ impl LastAddresses {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

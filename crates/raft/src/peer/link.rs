@@ -4,11 +4,12 @@
 //! connection, while the calls in progress finish on the old one.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryFutureExt;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
@@ -37,7 +38,7 @@ impl Link {
 
     /// Returns the connection for a new call.
     pub(super) fn connection(&self) -> Arc<Connection> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if current.handshake.is_outdated() {
             *current = Connection::new(&self.connector);
         }
@@ -79,7 +80,7 @@ struct Certificates {
 impl LastHandshake {
     /// Whether this node has a newer certificate, or the other member's is no longer valid.
     pub(super) fn is_outdated(&self) -> bool {
-        let mut shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.0.lock();
         let Some(shown) = &mut *shown else { return false };
         shown.renewals != shown.own_identity.renewals() || shown.other.check().is_err()
     }
@@ -91,7 +92,7 @@ impl LastHandshake {
         let stream = connector.connect().await?;
         let other = MemberCertificate::of(stream.get_ref().1, Arc::clone(&own_identity));
         let shown = Certificates { own_identity, renewals, other };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(shown);
+        *self.0.lock() = Some(shown);
         Ok(stream)
     }
 }

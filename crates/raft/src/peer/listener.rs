@@ -8,13 +8,14 @@ use std::collections::hash_map::Entry;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -197,7 +198,7 @@ impl RejectionLog {
             // A member tries several addresses at once, and hangs up on the slower ones.
             return tracing::debug!(%error, %from, "a connection ended during its handshake");
         }
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
         if logged.len() < MAX_LOGGED_REJECTIONS
             && let Entry::Vacant(new) = logged.entry((from, error.kind()))
@@ -391,8 +392,8 @@ mod tests {
     fn a_listener_that_closes_logs_no_rejection() {
         let (log, from) = (RejectionLog::default(), IpAddr::from([127, 0, 0, 1]));
         log.log(from, &listener_closed());
-        assert!(log.0.lock().unwrap().is_empty());
+        assert!(log.0.lock().is_empty());
         log.log(from, &io::Error::other("the certificate names no node"));
-        assert_eq!(log.0.lock().unwrap().len(), 1);
+        assert_eq!(log.0.lock().len(), 1);
     }
 }

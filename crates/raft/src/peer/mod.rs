@@ -24,7 +24,7 @@ mod snapshot_stream;
 mod state_request;
 mod tls;
 
-pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
+pub use crate::membership::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
 pub use confirmation_request::ask_for_confirmation;
 pub use identify::{ShownIdentity, identify};

@@ -3,11 +3,12 @@
 //! For most of these requests, setting up a separate gRPC call would cost more than handling them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::{StreamExt, TryFutureExt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::{Response, Status, Streaming};
@@ -118,5 +119,5 @@ async fn deliver_responses(
 }
 
 fn lock(stream: &Mutex<Option<OpenStream>>) -> MutexGuard<'_, Option<OpenStream>> {
-    stream.lock().unwrap_or_else(PoisonError::into_inner)
+    stream.lock()
 }

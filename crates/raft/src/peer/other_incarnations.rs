@@ -5,10 +5,10 @@
 //! CA has signed, so each can tell its operator.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_types::Incarnation;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Members call each other every second, so an incarnation that is silent for this long is gone.
 const MEMORY: Duration = Duration::from_secs(20);
@@ -28,7 +28,7 @@ impl OtherIncarnations {
     }
 
     fn recent(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {
-        let mut met = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut met = self.0.lock();
         met.retain(|_, at| at.elapsed() < MEMORY);
         met
     }

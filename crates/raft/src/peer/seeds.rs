@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
 use keystead_types::NodeId;
+use parking_lot::Mutex;
 use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
@@ -64,7 +64,7 @@ impl SeedSearch {
     }
 
     fn begin_search_if_due(&self) -> bool {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         let is_due = last.is_none_or(|last| last.elapsed() >= SEARCH_INTERVAL);
         if is_due {
             *last = Some(Instant::now());

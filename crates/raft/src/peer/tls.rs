@@ -27,7 +27,7 @@ use rustls::{
 };
 
 use super::other_incarnations::OtherIncarnations;
-use crate::cluster_identity::{
+use crate::membership::cluster_identity::{
     ClusterIdentity, cluster_dns_suffix, member_dns_name, node_dns_labels, parse_node_id,
 };
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound;
-use std::sync::{PoisonError, RwLock};
+
+use parking_lot::RwLock;
 
 use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
@@ -21,7 +22,7 @@ impl MemStore {
 
 impl Store for MemStore {
     fn write(&self, batch: Batch) -> io::Result<()> {
-        self.tables.write().unwrap_or_else(PoisonError::into_inner).apply(&batch);
+        self.tables.write().apply(&batch);
         Ok(())
     }
 
@@ -30,7 +31,7 @@ impl Store for MemStore {
     }
 
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.tables.read().unwrap_or_else(PoisonError::into_inner).get(column, key))
+        Ok(self.tables.read().get(column, key))
     }
 
     fn scan(
@@ -40,7 +41,7 @@ impl Store for MemStore {
         order: Order,
         limit: usize,
     ) -> io::Result<Vec<Row>> {
-        let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
+        let tables = self.tables.read();
         Ok(tables.scan(column, range, order, limit))
     }
 

@@ -5,9 +5,9 @@
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
 use std::{fmt, io};
 
+use parking_lot::RwLock;
 use rocksdb::{
     ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME,
     IteratorMode, Options, ReadOptions, WriteBatch,
@@ -105,7 +105,7 @@ impl RocksStore {
     }
 
     fn with_db<T>(&self, run: impl FnOnce(&DB) -> io::Result<T>) -> io::Result<T> {
-        let guard = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let guard = self.db.read();
         match &*guard {
             Some(db) => run(db),
             None => Err(io::Error::other("the store is closed")),
@@ -182,10 +182,10 @@ impl Store for RocksStore {
 
     fn close(&self) -> io::Result<()> {
         // Cancel background work first, so that no long operation keeps the store open.
-        if let Some(db) = &*self.db.read().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(db) = &*self.db.read() {
             db.cancel_all_background_work(false);
         }
-        let mut guard = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.db.write();
         match guard.take() {
             Some(db) => db.flush_wal(true).map_err(io_error),
             _ => Ok(()),

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::memory::MemColumns;
 use crate::traits::{Batch, Column, KeyRange, Order, Row, Store};
@@ -116,10 +117,8 @@ impl SimStore {
 
     /// Waits until a sync is blocked. Returns false on timeout.
     pub fn wait_for_held_sync(&self, limit: Duration) -> bool {
-        let state = self.lock();
         let none_waits = |state: &mut State| state.syncs_waiting == 0;
-        let waited = self.changed.wait_timeout_while(state, limit, none_waits);
-        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+        !self.changed.wait_while_for(&mut self.lock(), none_waits, limit).timed_out()
     }
 
     pub fn write_and_sync_counts(&self) -> (u64, u64) {
@@ -128,7 +127,7 @@ impl SimStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -153,7 +152,7 @@ impl Store for SimStore {
         state.syncs_waiting += 1;
         self.changed.notify_all();
         while state.syncs_held {
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
         state.syncs_waiting -= 1;
         state.syncs += 1;

@@ -8,11 +8,12 @@
 //! The pauses are as long as the node takes for a number of cryptographic requests. So changes get the
 //! same share of fast and of slow processors.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use keystead_types::AccountId;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::fair_semaphore::{FairSemaphore, Permit};
@@ -102,7 +103,7 @@ impl ChangePacer {
 
     /// Returns when the group starts.
     fn join_group(&self) -> Instant {
-        let mut group = self.group.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut group = self.group.lock();
         let (now, size) = (Instant::now(), GROUP_CHANGES * self.processors);
         if now >= group.sampled_at + SAMPLE_TIME {
             let uses = self.sampled_uses.swap(0, Ordering::Relaxed).max(1);

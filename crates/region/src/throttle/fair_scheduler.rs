@@ -9,8 +9,6 @@
 //! Hashing and parsing a large body takes milliseconds. So those polls have turns of their own, and
 //! leave the runtime's workers to the other requests.
 
-use super::fair_semaphore::FairSemaphore;
-use keystead_types::AccountId;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -19,8 +17,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::available_parallelism;
+
+use keystead_types::AccountId;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
+
+use super::fair_semaphore::FairSemaphore;
 
 thread_local! {
     static NEEDS_TURNS: Cell<bool> = const { Cell::new(true) };
@@ -255,8 +257,8 @@ async fn yield_to_ready_tasks() {
 
 #[cfg(test)]
 mod tests {
+    use parking_lot::Mutex;
     use std::net::Ipv4Addr;
-    use std::sync::Mutex;
 
     use super::*;
 
@@ -271,13 +273,13 @@ mod tests {
                 connection.set_account(AccountId::from_number(account).unwrap());
                 let answering = async {
                     tokio::task::yield_now().await;
-                    order.lock().unwrap().push(account);
+                    order.lock().push(account);
                 };
                 scheduler.run(&connection, answering).await;
             })
         });
         futures::future::join_all(requests).await;
-        let order = order.lock().unwrap();
+        let order = order.lock();
         let last = order.iter().rposition(|account| *account == 2).unwrap();
         assert!(last < 10, "{order:?}");
     }
@@ -313,12 +315,12 @@ mod tests {
         let request = |number| {
             let order = &order;
             scheduler.run_large(&connection, async move {
-                order.lock().unwrap().push(number);
+                order.lock().push(number);
                 tokio::task::yield_now().await;
-                order.lock().unwrap().push(number);
+                order.lock().push(number);
             })
         };
         futures::future::join_all((0..3).map(request)).await;
-        assert_eq!(*order.lock().unwrap(), [0, 0, 1, 1, 2, 2]);
+        assert_eq!(*order.lock(), [0, 0, 1, 1, 2, 2]);
     }
 }

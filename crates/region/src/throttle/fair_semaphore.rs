@@ -3,8 +3,9 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 /// A fixed number of permits, and a queue of waiters for each account.
@@ -54,8 +55,7 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue<K>> {
-        // No panic can leave the queue inconsistent.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

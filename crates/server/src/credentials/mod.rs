@@ -15,11 +15,11 @@ use keystead_state::proto::command::Operation;
 use keystead_types::{AccountId, CredentialId};
 use serde::Serialize;
 
-pub(crate) use request::Request;
+pub use request::Request;
 use rights::Rights;
 
 /// One call, which is judged on one View.
-pub(crate) struct Call<'a> {
+pub struct Call<'a> {
     region: &'a RegionServer,
     view: &'a View,
     /// `None` for an operator who names no account.
@@ -31,7 +31,7 @@ pub(crate) struct Call<'a> {
 }
 
 /// What a call changes, and what it answers once that is done.
-pub(crate) struct Answer {
+pub struct Answer {
     pub json: Vec<u8>,
     pub change: Option<Operation>,
     /// The `responseElements` of the audit record.

@@ -18,20 +18,20 @@ pub(super) const MAX_BODY_KIB: usize = 64;
 const MAX_SUBJECT_CHARACTERS: usize = 255;
 const SECRET_ACCESS_KEY_LENGTH: usize = 40;
 
-pub(crate) enum Request {
+pub enum Request {
     List(Filter),
     Preview(Target),
     Revoke(Target),
     Readmit(Person),
 }
 
-pub(crate) struct Filter {
+pub struct Filter {
     pub user: Option<UserName>,
     pub kind: Option<CredentialKind>,
     pub marker: String,
 }
 
-pub(crate) enum Target {
+pub enum Target {
     Credential {
         id: CredentialId,
         with_descendants: bool,
@@ -44,7 +44,7 @@ pub(crate) enum Target {
     Person(Person),
 }
 
-pub(crate) struct Person {
+pub struct Person {
     pub issuer: Issuer,
     pub subject: String,
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -13,8 +13,9 @@ use keystead_access::credentials::{Credentials, EnrolledCertificate};
 use keystead_access::pipeline;
 use keystead_api::{Error, ErrorCode};
 use keystead_audit::AsText;
-use keystead_kmip::codes::Reason;
-use keystead_kmip::{self as kmip, Fault, HEADER_BYTES};
+use keystead_kmip::{self as kmip, Fault};
+use keystead_kmip_wire::HEADER_BYTES;
+use keystead_kmip_wire::codes::Reason;
 use keystead_net::pinned_certificates::{self, Description};
 use keystead_net::stream_listener::{Connection, StreamService};
 use keystead_region::{clock, throttle};
@@ -23,6 +24,7 @@ use keystead_state::proto::CredentialLink;
 use keystead_stored_keys::{EVENT_SOURCE, Scope};
 use keystead_telemetry::RequestTrace;
 use keystead_types::{AccountId, ClientCertificate, KeyId, lower_hex};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -189,13 +191,13 @@ impl KmipService {
     }
 
     fn open(&self) -> MutexGuard<'_, HashMap<[u8; 32], usize>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     fn report(&self, peer: IpAddr, reason: &'static str, cause: &str, subject: Option<&str>) {
         metrics::counter!("keystead_kmip_refused_connections_total", "reason" => reason)
             .increment(1);
-        let (minute, count) = &mut *self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let (minute, count) = &mut *self.refusals.lock();
         if minute.elapsed() >= Duration::from_secs(60) {
             (*minute, *count) = (Instant::now(), 0);
         }

@@ -9,6 +9,7 @@ use keystead_access::credentials::Credentials;
 use keystead_access::token_proof;
 use keystead_api::Error;
 use keystead_api::query::{self, Fault, FaultCode, Params, ResponseFormat, messages};
+use keystead_crypto::bearer_token;
 use keystead_iam::service::Service;
 use keystead_sigv4::{QuerySignature, scoped_region, scoped_service};
 use keystead_types::RequestId;
@@ -54,7 +55,7 @@ pub(super) async fn serve(
     if front.regions.default().is_some_and(|region| token_proof::is_expected(&region.server)) {
         response
             .headers_mut()
-            .insert(token_proof::PROOF_EXPECTED_HEADER, HeaderValue::from_static("true"));
+            .insert(bearer_token::PROOF_EXPECTED_HEADER, HeaderValue::from_static("true"));
     }
     response
 }

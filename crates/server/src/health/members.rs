@@ -32,7 +32,7 @@ fn answer(readiness: Option<Arc<Readiness>>) -> BoxFuture<'static, Result<Bytes,
 }
 
 /// Returns the health of the whole cluster, within `TIMEOUT`.
-pub(crate) fn of_cluster(readiness: &Arc<Readiness>) -> BoxFuture<'_, Answer> {
+pub fn of_cluster(readiness: &Arc<Readiness>) -> BoxFuture<'_, Answer> {
     Box::pin(async move {
         let (own, others) = tokio::join!(own::check_and_look(readiness), ask_others(readiness));
         Answer::merge(others.into_iter().chain([own]))

@@ -13,8 +13,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 pub use self::members::answer_health_questions;
-pub(crate) use self::members::of_cluster;
-pub(crate) use self::probes::{overdue_drill, too_few_seals};
+pub use self::members::of_cluster;
+pub use self::probes::{overdue_drill, too_few_seals};
 use crate::readiness::Readiness;
 
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! ExplainAccess: `keystead explain` for the principals and keys of the caller's account.
+//! ExplainAccess: `keystead access explain` for the principals and keys of the caller's account.
 
 use keystead_access::json_service::Fault;
 use keystead_admin_api::proto;

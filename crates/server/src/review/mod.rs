@@ -2,6 +2,7 @@
 
 mod access;
 mod assumable_roles;
+pub mod explain;
 mod explanation;
 mod health;
 mod inventory;
@@ -40,8 +41,8 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::task::block_in_place;
 
-use crate::explain::Explainer;
 use crate::readiness::Readiness;
+use crate::review::explain::Explainer;
 use crate::served_region::ServedRegion;
 use reviewer::Reviewer;
 use turns::{Asker, Turn, Turns};
@@ -66,7 +67,7 @@ const LONG_OPERATIONS: [&str; 7] = [
     api::ListUnusedAccess::NAME,
 ];
 
-pub(crate) fn find_operation(name: &str) -> Option<&'static str> {
+pub fn find_operation(name: &str) -> Option<&'static str> {
     api::OPERATIONS.iter().copied().find(|known| *known == name)
 }
 
@@ -105,7 +106,7 @@ impl ServedRegion {
 }
 
 /// Answers an operator, who sees all that an account has.
-pub(crate) async fn answer_operator(
+pub async fn answer_operator(
     served: &ServedRegion,
     view: &View,
     account: AccountId,

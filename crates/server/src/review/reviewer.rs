@@ -18,7 +18,7 @@ use keystead_state::{Key, View};
 use keystead_types::{AccountId, Principal, UnixMillis};
 use serde::Serialize;
 
-use crate::explain::{ExplainError, Explainer};
+use crate::review::explain::{ExplainError, Explainer};
 
 /// After this time, or with an answer of this size, an operation returns what it has.
 const TIME_LIMIT: Duration = Duration::from_secs(3);

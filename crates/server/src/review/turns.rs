@@ -4,12 +4,13 @@
 //! least two, so that one account's operations never stand before those of another.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread::available_parallelism;
 
 use keystead_api::{Error, messages};
 use keystead_region::{metrics, throttle};
 use keystead_types::AccountId;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// How many operations of one account may run or wait.
@@ -56,7 +57,7 @@ impl Turns {
     }
 
     fn join_queue(&self, asker: Asker) -> Result<Arc<Semaphore>, Error> {
-        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.queues.lock();
         queues.retain(|_, queue| queue.strong_count() > 0);
         let known = queues.entry(asker).or_default();
         if asker != Asker::Operator && known.strong_count() >= MAX_PER_ACCOUNT {

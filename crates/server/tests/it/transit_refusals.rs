@@ -1,8 +1,8 @@
 //! Sends the transit API the requests that it must refuse.
 #![allow(clippy::unwrap_used)]
 
-use keystead_access::lasting_token;
 use keystead_api::kms::ListKeysRequest;
+use keystead_crypto::bearer_token;
 use keystead_kms::operations::list_keys::ListKeys;
 use keystead_region::region::RequestSettings;
 use keystead_transit::{Mounts, Services};
@@ -16,7 +16,7 @@ const MAX_PLAINTEXT_BYTES: usize = 640 << 10;
 /// Sends a request as the owner of the mount, and returns the status and the body of the reply.
 async fn send(fixture: &Fixture, method: &str, path: &str, body: &Value) -> (u16, Value) {
     let Fixture { owner, region: served, .. } = fixture;
-    let token = lasting_token::of_access_key(owner.access_key_id.as_str(), &owner.secret);
+    let token = bearer_token::of_access_key(owner.access_key_id.as_str(), &owner.secret);
     let request = http::Request::builder().method(method).uri(format!("/v1/transit/{path}"));
     let (head, ()) = request.header("x-vault-token", token).body(()).unwrap().into_parts();
     let services = Services {

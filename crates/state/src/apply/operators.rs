@@ -45,7 +45,7 @@ pub(super) fn check_approval(
         Operation::CreateAccessKey(_) | Operation::PutKeyPolicy(_) => {
             !command.principal.starts_with("arn:") && command.access_key_id.is_empty()
         }
-        // These are the steps of `keystead apply`.
+        // These are the steps of `keystead access apply`.
         _ => command.principal.starts_with("operator:"),
     };
     if needs_approval && !command.is_approved {

@@ -5,10 +5,11 @@ mod read;
 mod write;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use crate::directory::Directory;
@@ -120,7 +121,7 @@ impl Storage {
     }
 
     fn last_success(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.last_success.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_success.lock()
     }
 
     /// Makes a request that is safe to repeat.

@@ -11,8 +11,8 @@ mod writing;
 use keystead_access::transit_input::KV_PROTOCOL;
 use keystead_api::messages;
 use keystead_state::proto::MountRecord;
-use keystead_stored_keys::kv_limits::check_path;
 use keystead_stored_keys::{self as stored_keys, Scope, Step, action};
+use keystead_types::kv_limits::check_path;
 
 use crate::call::{Call, Output};
 use crate::fault::Fault;

@@ -1,12 +1,13 @@
 //! Reads versions, their metadata, and the settings of a mount.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use keystead_api::messages;
 use keystead_state::View;
-use keystead_stored_keys::kv_limits::MAX_VERSIONS;
 use keystead_stored_keys::{Fetched, Scope, Step, Use, action};
+use keystead_types::kv_limits::MAX_VERSIONS;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::versions::{self, LATEST, id_of};
@@ -29,15 +30,14 @@ pub(super) async fn read(
         .fetch((&wanted, Use::Fetch), &|view| {
             let mut found = versions::find(view, scope.key, path, version);
             let withheld = found.take_if(|record| record.kv_details().hidden_ms > 0);
-            *hidden.lock().unwrap_or_else(PoisonError::into_inner) =
-                withheld.map(|record| versions::describe(record));
+            *hidden.lock() = withheld.map(|record| versions::describe(record));
             found
                 .filter(|record| !record.is_destroyed())
                 .cloned()
                 .ok_or_else(|| Fault::new(404, ""))
         })
         .await;
-    match (fetched, hidden.into_inner().unwrap_or_else(PoisonError::into_inner)) {
+    match (fetched, hidden.into_inner()) {
         (Ok(Fetched { record, secret }), _) => {
             let data = str::from_utf8(&secret).map_err(|_| messages::internal())?;
             let metadata = versions::describe(&record);

@@ -8,7 +8,7 @@ use keystead_state::proto::{
     ChangeStoredKeys, KvDetails, NewStoredKey, StoredKeyProtocol, StoredKeyRecord,
 };
 use keystead_stored_keys::KV_VERSION_MARK;
-use keystead_stored_keys::kv_limits::MAX_VERSIONS;
+use keystead_types::kv_limits::MAX_VERSIONS;
 use keystead_types::{KeyId, UnixMillis};
 use serde_json::{Value, json};
 

@@ -1,11 +1,11 @@
 //! Writes the next version of a path.
 
-use keystead_api::ErrorCode;
+use keystead_api::{ErrorCode, ExactJson};
 use keystead_state::View;
 use keystead_state::proto::KvDetails;
-use keystead_stored_keys::kv_limits::MAX_DATA_BYTES;
-use keystead_stored_keys::{ExactJson, Scope, Step, action};
+use keystead_stored_keys::{Scope, Step, action};
 use keystead_types::KeyId;
+use keystead_types::kv_limits::MAX_DATA_BYTES;
 use serde_json::json;
 
 use super::versions::{self, LATEST, id_of};

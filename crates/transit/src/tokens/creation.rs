@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use keystead_access::caller::Caller;
 use keystead_access::role_session::{SessionBuilder, source_access_key};
 use keystead_access::sessions::{self, Session, SessionHolder, SessionKind};
-use keystead_access::token_proof;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{Event, Parameters};
+use keystead_crypto::bearer_token;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::limits::{TOKENS_PER_ACCOUNT, TOKENS_PER_REGION};
@@ -38,7 +38,7 @@ pub(crate) struct NewToken {
 
 impl NewToken {
     pub(super) fn read(given: parameters::CreateToken) -> Result<Self, Fault> {
-        given.policies.refuse("a child has the rights of its parent; for other rights, create a user and run `keystead token --lasting`")?;
+        given.policies.refuse("a child has the rights of its parent; for other rights, create a user and run `keystead credentials token --lasting`")?;
         given.no_default_policy.ignore("no token has Vault's default policy");
         given.num_uses.refuse("the uses of a token are not counted")?;
         given.no_parent.refuse("a token always ends with its parent")?;
@@ -47,7 +47,7 @@ impl NewToken {
         given.entity_alias.refuse("a child has the identity of its parent")?;
         if given.period.seconds()? > Some(0) {
             return Err(Fault::invalid(
-                "period is not supported: `keystead token --lasting` gives a token that does not expire",
+                "period is not supported: `keystead credentials token --lasting` gives a token that does not expire",
             ));
         }
         if !matches!(given.r#type.word()?.as_deref(), None | Some("service")) {
@@ -188,7 +188,7 @@ pub(super) fn store(
         "expiration": UnixMillis(token.expires_ms).to_string(),
     });
     event.set_response(Parameters::new().message("credentials", Some(&credentials)));
-    let text = token_proof::bearer_token(&issued.token, &issued.secret);
+    let text = bearer_token::of_session(&issued.token, &issued.secret);
     let output = description::auth(&text, &token, now);
     Ok((Some(CreateToken { token: Some(token) }.into()), output))
 }

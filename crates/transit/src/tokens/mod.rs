@@ -8,8 +8,8 @@ pub(crate) mod target;
 
 use keystead_access::caller::Caller;
 use keystead_access::credentials::{AuthenticationError, Credentials};
-use keystead_access::lasting_token;
 use keystead_audit::{Event, Parameters};
+use keystead_crypto::bearer_token;
 use keystead_state::View;
 use keystead_state::proto::RevokeToken;
 
@@ -23,7 +23,7 @@ use crate::parameters;
 use crate::verb::{Verb, wrong_method};
 
 pub(crate) fn credentials(token: &str) -> Credentials {
-    match lasting_token::split(token) {
+    match bearer_token::split_access_key(token) {
         Some((id, proof)) => {
             Credentials::LastingToken { id: id.to_owned(), proof: proof.to_owned().into() }
         }
@@ -31,7 +31,7 @@ pub(crate) fn credentials(token: &str) -> Credentials {
             // A session token alone is no secret: each presigned URL has it.
             session @ Credentials::SessionToken { proof: Some(_), .. } => session,
             _ => Credentials::Invalid(AuthenticationError::unrecognised_client(
-                "The request has no token of Keystead. `keystead token` prints one.",
+                "The request has no token of Keystead. `keystead credentials token` prints one.",
             )),
         },
     }

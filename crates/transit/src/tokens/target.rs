@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use keystead_access::caller::Caller;
 use keystead_access::sessions::Session;
-use keystead_access::{lasting_token, token_proof};
+use keystead_access::token_proof;
 use keystead_api::Error;
+use keystead_crypto::bearer_token;
 use keystead_state::View;
 use keystead_state::proto::TokenRecord;
 use keystead_types::{Principal, UnixMillis};
@@ -74,7 +75,9 @@ impl Target {
                 let accessor = caller.session.as_deref().and_then(Session::stored_accessor);
                 Ok(accessor.map_or(Found::Unstored, |accessor| stored(&accessor)))
             }
-            Self::Token(token) if lasting_token::split(token).is_some() => Ok(Found::Unstored),
+            Self::Token(token) if bearer_token::split_access_key(token).is_some() => {
+                Ok(Found::Unstored)
+            }
             Self::Token(token) => {
                 let session = token_proof::open(call.services.region, token);
                 let session =

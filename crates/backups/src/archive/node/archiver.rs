@@ -1,12 +1,13 @@
 //! What the tasks of one node in one place share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_crypto::keyring::Keyring;
 use keystead_raft::Node;
 use keystead_state::proto::command::Operation;
 use keystead_state::{Command, View, required_version};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::archive::folder::ArchiveFolder;
@@ -64,7 +65,7 @@ impl<'a> Archiver<'a> {
     }
 
     pub fn handover(&self) -> MutexGuard<'_, Handover> {
-        self.handover.lock().unwrap_or_else(PoisonError::into_inner)
+        self.handover.lock()
     }
 
     /// Returns whether the command was committed.

@@ -1,11 +1,11 @@
 //! Restores from a store that has the faults of real ones.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use keystead_storage::testkit::{Faults, Refusal};
 use keystead_storage::{ErrorKind, Operation};
 use keystead_types::Incarnation;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
@@ -152,7 +152,7 @@ async fn one_history_is_read_once_and_in_parallel() {
     cluster.store.change_faults(|faults| faults.latency_ms = 30..=30);
     let earlier_requests = cluster.store.requests().len();
     let reports = Mutex::new(Vec::new());
-    let progress = |done, total| reports.lock().unwrap().push((done, total));
+    let progress = |done, total| reports.lock().push((done, total));
     let options = ReadOptions { progress: Some(&progress), ..ReadOptions::default() };
     let began = Instant::now();
     reader.read_histories(&cluster.keyring, options).await.unwrap();
@@ -160,7 +160,7 @@ async fn one_history_is_read_once_and_in_parallel() {
     assert!(began.elapsed() < Duration::from_secs(3));
     let files = cluster.store.paths().len();
     assert_eq!(cluster.store.requests().len() - earlier_requests, files);
-    assert_eq!(*reports.lock().unwrap(), Vec::from_iter((1..=files).map(|done| (done, files))));
+    assert_eq!(*reports.lock(), Vec::from_iter((1..=files).map(|done| (done, files))));
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,17 +8,17 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use keystead_aws_client::transport::ca_bundle_path;
 use keystead_aws_client::{Client, json_string_field, may_be_done};
+use keystead_cluster_client::stored_keys as api;
 use keystead_kmip::certificate::{issue, issue_chain, new_key, parse_fingerprint, subject_named};
 use keystead_net::pinned_certificates::describe;
 use keystead_region::clock;
 use keystead_review_api::stored_keys::EnrolKmipCertificate;
+use keystead_terminal::output::print_escaped;
+use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::lower_hex;
 
 use super::signing_request;
-use crate::certificate_file;
-use crate::output::print_escaped;
-use crate::secret::{eprint_line, warn};
-use crate::stored_keys_client as api;
+use crate::arguments::certificate_file;
 
 #[derive(Args)]
 pub(super) struct CertificateArguments {

@@ -7,19 +7,19 @@ mod signing_request;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
+use keystead_cluster_client::stored_keys as api;
 use keystead_kmip::certificate::parse_fingerprint;
 use keystead_review_api::stored_keys::{
     KmipCertificate, ListKmipCertificates, RemoveKmipCertificate,
 };
+use keystead_terminal::output;
+use keystead_terminal::prompt::{confirm, eprint_line, warn};
 use keystead_types::{RoleName, UnixMillis, lower_hex};
 use serde_json::json;
 
 use super::options::{EndpointArguments, FormatArguments};
 use super::scope_key::ScopeKey;
-use crate::output;
-use crate::revocation_notice;
-use crate::secret::{confirm, eprint_line, warn};
-use crate::stored_keys_client as api;
+use crate::access::revocation_notice;
 use certificate::{CertificateArguments, ClientCertificate};
 
 const ROLE_PREFIX: &str = "kmip-";

@@ -4,11 +4,11 @@ use anyhow::{Error, Result, ensure};
 use keystead_access::certificate_session::kmip_trust_policy;
 use keystead_aws_client::{Client, json_string_field, may_be_done};
 use keystead_stored_keys::action::{self, POLICY_NAME};
+use keystead_terminal::prompt::eprint_line;
 use serde_json::json;
 
 use super::certificate::ClientCertificate;
 use crate::access::scope_key::ScopeKey;
-use crate::secret::eprint_line;
 
 /// What the cluster has confirmed as created by this command. Nothing else is ever undone.
 struct Created<'a> {

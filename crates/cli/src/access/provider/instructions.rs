@@ -3,13 +3,13 @@
 use anyhow::Result;
 use keystead_aws_client::transport::{ca_bundle_path, is_https};
 use keystead_aws_client::{Client, machines};
-use keystead_console::shell_command;
+use keystead_cluster_client::words::command as shell_command;
 
 use super::plan::Plan;
 use super::roles::role_name;
 use super::vendor::Vendor;
 use super::wish::ConnectArguments;
-use crate::login::DEFAULT_REDIRECT_URI;
+use crate::access::login::DEFAULT_REDIRECT_URI;
 
 const CONSOLE_PLACEHOLDER: &str = "https://CONSOLE";
 
@@ -57,7 +57,7 @@ impl Instructions {
         let mut login =
             vec!["keystead", "login", "--browser", "--renew-for", "12h", "--issuer", &issuer];
         login.extend(["--client-id", &ids[ids.len() - 1], "--role-arn", &plan.role_arns[0]]);
-        login.extend(["--endpoint", &endpoints[0]]);
+        login.extend(["--endpoint-url", &endpoints[0]]);
         login.extend(&issuer_ca);
         let secret = ["--client-secret-file", "login-client-secret"];
         login.extend((vendor == Vendor::Google).then_some(secret).into_iter().flatten());

@@ -10,12 +10,12 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, Route, Trust};
 use keystead_sign_in::{Application, Provider};
+use keystead_terminal::output;
+use keystead_terminal::prompt::{confirm, eprint_line, warn};
 use serde_json::json;
 
 use super::options::EndpointArguments;
-use crate::output;
-use crate::provider_arguments::trust_of_issuer;
-use crate::secret::{confirm, eprint_line, warn};
+use crate::arguments::provider::trust_of_issuer;
 use instructions::Instructions;
 use plan::Plan;
 use vendor::Vendor;

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use clap::{ArgGroup, Args};
-use keystead_console::team::PublicUrl;
+use keystead_sign_in::PublicUrl;
+use keystead_terminal::output::escape_controls;
 use keystead_types::Issuer;
 
 use crate::access::options::FormatArguments;
-use crate::output::escape_controls;
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("groups").required(true).multiple(true)))]
@@ -47,7 +47,7 @@ pub(super) struct ConnectArguments {
     #[arg(long)]
     pub update: bool,
     /// Show the plan and the instructions, and change nothing.
-    #[arg(long)]
+    #[arg(long = "plan")]
     pub dry_run: bool,
     /// Do not ask for confirmation.
     #[arg(long, conflicts_with = "dry_run")]

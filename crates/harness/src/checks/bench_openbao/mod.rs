@@ -13,7 +13,7 @@ use clap::Args;
 use futures::future::try_join_all;
 use http::Request;
 use http_body_util::Full;
-use keystead_access::lasting_token;
+use keystead_crypto::bearer_token;
 use serde_json::json;
 
 use super::CheckReport;
@@ -109,7 +109,7 @@ async fn run_transit(load: &bench::Options, openbao: &Path, tokens: usize) -> Re
     let settings = format!("{NO_QUOTAS}[transit]\naccount = \"{ACCOUNT}\"\n");
     let node = Node::start_with_config(program, &settings).await?;
     let target = node.target();
-    let token = lasting_token::of_access_key(&target.access_key_id, &target.secret_access_key);
+    let token = bearer_token::of_access_key(&target.access_key_id, &target.secret_access_key);
     let mut api = VaultApi { address: target.address, token };
     if let Some(token) = create_tokens(&api, tokens).await? {
         api.token = token;

@@ -1,11 +1,12 @@
 //! The client workload: creates, disables and enables keys, and uses them continuously.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use keystead_api::Wire;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use super::recording_client::{Ciphertext, ClientLog, ClientSettings, RecordingClient};
@@ -126,14 +127,14 @@ impl Client {
 
     async fn encrypt(&mut self, key: &Key) {
         if let Some(encrypted) = self.recorder.encrypt(&key.id).await {
-            let mut all = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = key.ciphertexts.lock();
             push_or_replace(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.recorder.rng());
         }
     }
 
     async fn decrypt(&mut self, key: &Key) {
         let encrypted = {
-            let encrypted = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
+            let encrypted = key.ciphertexts.lock();
             self.recorder.rng().choice(&*encrypted).cloned()
         };
         match encrypted {
@@ -146,12 +147,12 @@ impl Client {
 impl Shared {
     /// Returns a random key, or `None` while there are fewer than `ACTIVE_KEYS`.
     fn choose_key(&self, rng: &mut Rng) -> Option<Arc<Key>> {
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.keys.lock();
         if keys.len() < ACTIVE_KEYS { None } else { rng.choice(&*keys).cloned() }
     }
 
     fn add_key(&self, key: Arc<Key>, rng: &mut Rng) {
-        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.keys.lock();
         push_or_replace(&mut keys, key, ACTIVE_KEYS, rng);
     }
 }

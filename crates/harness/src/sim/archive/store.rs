@@ -1,13 +1,14 @@
 //! An object store with delays and outages. A write whose caller is gone may still arrive.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
 use keystead_storage::driver::{self, Download, ListRequest, Page, ReadRequest};
 use keystead_storage::{Driver, ErrorKind, Storage, StorageError};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +62,7 @@ impl Store {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     async fn arrive(&self) -> Result<(), StorageError> {

@@ -4,7 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -17,6 +17,7 @@ use keystead_storage::driver::{Contents, Download, ListRequest, Page, ReadReques
 use keystead_storage::testkit::{MemoryStore, Refusal};
 use keystead_storage::{Driver, ErrorKind, Storage, StorageError};
 use keystead_types::Incarnation;
+use parking_lot::Mutex;
 
 use crate::sim::commands::SimulatedRegion;
 use crate::sim::host::{Host, RunningNode};
@@ -144,7 +145,7 @@ impl Bucket {
     }
 
     fn archived_states(&self) -> Vec<Arc<View>> {
-        self.archived.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.archived.lock().values().cloned().collect()
     }
 }
 
@@ -172,7 +173,7 @@ impl Driver for NodeClient {
         self.store.write(path, contents, metadata).await?;
         let segment = path.split_once('/').and_then(|(_, name)| SegmentName::parse(name));
         if segment.is_some_and(|segment| segment.last == view.applied_index()) {
-            let mut archived = self.archived.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut archived = self.archived.lock();
             archived.insert(self.writer.boot_id, view);
         }
         Ok(())

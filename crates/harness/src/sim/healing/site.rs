@@ -1,7 +1,7 @@
 //! The members of a Region that heals, its spare host, and the records of its healing.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -11,6 +11,7 @@ use keystead_raft::{HealingAct, HealingOptions, MemberClaim, MembershipStatus, N
 use keystead_state::CLUSTER_VERSION;
 use keystead_state::proto::RaiseVersion;
 use keystead_state::proto::command::Operation;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::sim::key_commands::propose_patiently;
@@ -36,7 +37,7 @@ impl Site {
         let (world, records) = (World::new(seed, size)?, Arc::new(Records::default()));
         let kept = Arc::clone(&records);
         let record = Arc::new(move |act: HealingAct| {
-            kept.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), act));
+            kept.lock().push((Instant::now(), act));
             future::ok::<(), String>(()).boxed()
         });
         let options = HealingOptions { dead_after: DEAD_AFTER, record };
@@ -49,7 +50,7 @@ impl Site {
 
     /// Returns when such an act was last recorded.
     pub(super) fn recorded_at(&self, is_it: impl Fn(&HealingAct) -> bool) -> Option<Instant> {
-        let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = self.records.lock();
         records.iter().rev().find(|(_, act)| is_it(act)).map(|(at, _)| *at)
     }
 

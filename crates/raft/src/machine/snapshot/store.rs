@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{header_and_plaintext_digest, verify_digest};
 use crate::failpoint::{self, crash_point};
@@ -164,7 +165,7 @@ impl SnapshotStore {
 
     /// Starts writing a snapshot. Only one draft exists at a time.
     pub(super) fn new_draft(&self) -> io::Result<Draft<'_>> {
-        let turn = self.draft_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = self.draft_lock.lock();
         let target = match &self.dir {
             Some(folder) => {
                 let path = folder.join(DRAFT_FILE);
@@ -240,7 +241,7 @@ impl SnapshotStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<StoredSnapshot>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Asks a member's recorded address which process runs there, for `crate::copies`.
+//! Asks a member's recorded address which process runs there, for `crate::membership::copies`.
 
 use std::io;
 use std::time::Duration;

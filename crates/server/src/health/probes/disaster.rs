@@ -82,7 +82,7 @@ fn precautions(facts: &Facts<'_>) -> Vec<Finding> {
     found
 }
 
-pub(crate) fn too_few_seals(view: &View) -> Option<String> {
+pub fn too_few_seals(view: &View) -> Option<String> {
     let seals = view.wrapped_root_keys();
     let mut kinds = seals.iter().filter_map(|seal| SealKind::from_seal_id(&seal.seal_id));
     if seals.len() < 2 {
@@ -93,7 +93,7 @@ pub(crate) fn too_few_seals(view: &View) -> Option<String> {
     }
 }
 
-pub(crate) fn overdue_drill(view: &View) -> Option<String> {
+pub fn overdue_drill(view: &View) -> Option<String> {
     let Some(last) = view.last_drill() else {
         return Some("none is recorded; after one, run `keystead backup record-drill`".to_owned());
     };

@@ -15,7 +15,7 @@ mod space;
 use keystead_health::Finding;
 use keystead_types::UnixMillis;
 
-pub(crate) use self::disaster::{overdue_drill, too_few_seals};
+pub use self::disaster::{overdue_drill, too_few_seals};
 use super::facts::Facts;
 use crate::readiness::Readiness;
 

@@ -1,0 +1,40 @@
+//! The admin calls for the health of the cluster.
+
+use std::time::Duration;
+
+use keystead_admin_api::proto::{HealthRequest, HealthResponse, MembersRequest, MembersResponse};
+use tonic::{Request, Response, Status};
+
+use crate::service::AdminService;
+use crate::{audited, members};
+
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl AdminService {
+    /// Unlike other calls, this one is answered even if its record cannot be written: it must be able
+    /// to report that very fault.
+    pub(crate) async fn health(
+        &self,
+        request: Request<HealthRequest>,
+    ) -> Result<Response<HealthResponse>, Status> {
+        let call = self.call(&request, "Health", "").begin(true).await?;
+        let recording = tokio::spawn(audited::finish(call, Ok(())));
+        let recording = tokio::time::timeout(RECORD_TIMEOUT, recording);
+        let (answer, _) =
+            tokio::join!(keystead_server::health::of_cluster(&self.readiness), recording);
+        Ok(Response::new(HealthResponse { json: answer.encode() }))
+    }
+
+    pub(crate) async fn members_and_health(
+        &self,
+        input: &MembersRequest,
+    ) -> Result<MembersResponse, Status> {
+        let listing = members::list(self.region(&input.region)?);
+        if !input.with_health {
+            return Ok(listing.await);
+        }
+        let (listed, answer) =
+            tokio::join!(listing, keystead_server::health::of_cluster(&self.readiness));
+        Ok(MembersResponse { health: answer.encode(), ..listed })
+    }
+}

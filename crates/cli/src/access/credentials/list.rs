@@ -1,0 +1,99 @@
+//! `keystead credentials list`.
+
+use anyhow::Result;
+use clap::Args;
+use keystead_review_api::credentials::{Credential, ListCredentials};
+use keystead_terminal::output::{self, escape_controls};
+use keystead_terminal::prompt::{eprint_line, warn};
+use keystead_types::{CredentialKind, UnixMillis, UserName};
+use serde_json::{Value, json};
+
+use super::connection::ConnectionArguments;
+use crate::audit::inventory::Format;
+
+const TABLE_COLUMNS: [&str; 7] = ["Id", "Kind", "Owner", "Status", "MadeBy", "Expires", "LastUsed"];
+const CSV_COLUMNS: [&str; 9] =
+    ["Id", "Kind", "Account", "Owner", "Status", "MadeBy", "Created", "Expires", "LastUsed"];
+
+#[derive(Args)]
+pub struct ListArguments {
+    /// Only the credentials of this user.
+    #[arg(long, value_name = "NAME")]
+    user: Option<UserName>,
+    /// Only this kind, such as access-key, token or kmip-certificate.
+    #[arg(long, value_parser = parse_kind)]
+    kind: Option<CredentialKind>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    output: Format,
+    /// The same as --output json.
+    #[arg(long, conflicts_with = "output")]
+    json: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+fn parse_kind(text: &str) -> Result<CredentialKind, String> {
+    let kinds = CredentialKind::ALL.map(|kind| kind.to_string());
+    text.parse().map_err(|_| format!("the kinds are {}", kinds.join(", ")))
+}
+
+pub async fn run(arguments: &ListArguments) -> Result<()> {
+    let mut connection = arguments.connection.connect().await?;
+    let user = arguments.user.as_ref().map(ToString::to_string);
+    let mut request = ListCredentials {
+        user,
+        kind: arguments.kind.map(|kind| kind.to_string()),
+        marker: String::new(),
+    };
+    let (mut rows, mut persons, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
+    let not_listed = loop {
+        let page = connection.call(&request).await?;
+        rows.extend(page.credentials.iter().map(row));
+        persons.extend(page.revoked_persons.iter().map(|person| json!(person)));
+        gaps.extend(page.gaps);
+        let Some(marker) = page.next_marker else { break page.not_listed };
+        request.marker = marker;
+    };
+    let format = if arguments.json { Format::Json } else { arguments.output };
+    match format {
+        Format::Table => output::print_table(&TABLE_COLUMNS, &rows)?,
+        Format::Csv => output::print_csv(&CSV_COLUMNS, &rows)?,
+        Format::Json => {
+            let answer = json!({
+                "Credentials": rows,
+                "RevokedPersons": persons,
+                "NotListed": not_listed,
+                "Gaps": gaps,
+            });
+            output::print_object(true, &answer)?;
+        }
+    }
+    if format == Format::Table && !persons.is_empty() {
+        output::print_line("")?;
+        output::print_section("Revoked persons", &["Account", "Issuer", "Subject"], &persons)?;
+    }
+    for missing in not_listed {
+        eprint_line(&format!(
+            "The list may lack credentials of the kind {}. {}",
+            missing.kind, missing.reason
+        ));
+    }
+    warn(gaps.iter().map(|gap| format!("uses may be missing: {}", escape_controls(gap))));
+    Ok(())
+}
+
+fn row(credential: &Credential) -> Value {
+    let date = |time: Option<u64>| time.map(|time| UnixMillis(time / 1000 * 1000).to_string());
+    json!({
+        "Id": credential.id,
+        "Kind": credential.kind,
+        "Account": credential.account,
+        "Owner": credential.owner,
+        "Status": credential.status,
+        "MadeBy": credential.made_by,
+        "Created": date(credential.created),
+        "Expires": date(credential.expires),
+        "LastUsed": date(credential.last_used),
+    })
+}

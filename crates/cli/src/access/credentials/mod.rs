@@ -1,0 +1,40 @@
+//! `keystead credentials`: lists and revokes credentials of every kind, and prints tokens.
+
+mod connection;
+mod exchange;
+mod list;
+mod revoke;
+
+use anyhow::Result;
+use clap::Subcommand;
+
+use crate::access::login::renewal;
+use crate::access::token;
+use exchange::ExchangeArguments;
+
+#[derive(Subcommand)]
+pub enum CredentialsCommand {
+    /// List access keys, tokens and certificates, with their maker and their last use.
+    List(Box<list::ListArguments>),
+    /// End a credential for good, or all those of a user or a person; shows its plan first.
+    Revoke(Box<revoke::RevokeArguments>),
+    /// Let a revoked person sign in again; the earlier credentials stay ended.
+    Readmit(Box<revoke::ReadmitArguments>),
+    /// Print a token for gRPC calls or the transit API.
+    Token(Box<token::TokenArguments>),
+    /// Print a role's credentials for an OIDC token, as a `credential_process` of AWS's tools.
+    Exchange(Box<ExchangeArguments>),
+    /// Print the session of `keystead login --renew-for`, and renew it if needed; AWS's tools run this.
+    Renew(renewal::RenewArguments),
+}
+
+pub async fn run(command: CredentialsCommand) -> Result<()> {
+    match command {
+        CredentialsCommand::List(arguments) => list::run(&arguments).await,
+        CredentialsCommand::Revoke(arguments) => revoke::revoke(&arguments).await,
+        CredentialsCommand::Readmit(arguments) => revoke::readmit(&arguments).await,
+        CredentialsCommand::Token(arguments) => token::run(*arguments).await,
+        CredentialsCommand::Exchange(arguments) => exchange::run(*arguments).await,
+        CredentialsCommand::Renew(arguments) => renewal::run(arguments).await,
+    }
+}

@@ -1,0 +1,159 @@
+//! Reads the policies that our commands write, and replaces them.
+
+use std::fmt;
+
+use anyhow::{Context, Result, ensure};
+use keystead_api::kms::{KeyMetadata, PutKeyPolicyRequest};
+use keystead_aws_client::{Client, error_code, json_string_field, mark_unfinished};
+use keystead_cluster_client::policy_edit::to_text;
+use keystead_cluster_client::Backend;
+use keystead_review_api::{GetKeyDetails, KeyPolicy};
+use keystead_terminal::prompt::warn;
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+
+use super::Direction;
+use super::identity::{Identity, Kind};
+use super::statements::{Change, statements};
+use crate::access::listing::ACCESS_DENIED;
+use crate::access::setup::POLICY_NAME;
+
+/// The inline policy of `--list-keys`.
+const LISTING_POLICY: &str = "list-keys";
+
+pub(super) enum Edit {
+    KeyPolicy {
+        key_arn: String,
+        /// The version of the policy that `text` was made from.
+        version: String,
+        text: String,
+    },
+    /// Without a text, the policy is deleted.
+    InlinePolicy { identity: Identity, name: String, text: Option<String> },
+}
+
+pub(super) async fn of_key_policy(
+    client: &Client,
+    key_arn: &str,
+    identity: &Identity,
+    change: &Change,
+) -> Result<Option<Edit>> {
+    let Some(principal) = identity.in_key_policy() else { return Ok(None) };
+    let found =
+        Backend::of_client(client).review(&GetKeyDetails { key_id: key_arn.into() }).await?;
+    let KeyPolicy { text, version } = found.key.and_then(|key| key.policy).context(
+        "you cannot read the key policy: that needs a key of your account and Region, and kms:GetKeyPolicy",
+    )?;
+    let policy = change.of_key_policy(&text, principal)?;
+    Ok(policy.map(|policy| Edit::KeyPolicy {
+        key_arn: key_arn.to_owned(),
+        version,
+        text: to_text(&policy),
+    }))
+}
+
+/// A group has a policy for each key. `user create --key` and `app create` write one for all keys.
+pub(super) async fn of_inline_policies(
+    client: &Client,
+    key: &KeyMetadata,
+    identity: &Identity,
+    change: &Change,
+) -> Result<Option<Edit>> {
+    let name = match (identity.kind, change.direction) {
+        (Kind::Group, _) => format!("use-key-{}", key.key_id()),
+        (Kind::User, Direction::Disallow) => POLICY_NAME.to_owned(),
+        _ => return Ok(None),
+    };
+    let present = match read_inline(client, identity, &name).await {
+        Err(error) if identity.kind == Kind::User && error_code(&error) == Some(ACCESS_DENIED) => {
+            warn([format!(
+                "the user's own policy {name} may allow the key too, and stays as it is: {error}"
+            )]);
+            return Ok(None);
+        }
+        present => present?,
+    };
+    Ok(change.of_inline_policy(present.as_deref(), key.arn())?.map(|mut policy| {
+        let text = (!statements(&mut policy).is_empty()).then(|| policy.to_string());
+        Edit::InlinePolicy { identity: identity.clone(), name, text }
+    }))
+}
+
+pub(super) async fn of_listing(
+    client: &Client,
+    identity: &Identity,
+    direction: Direction,
+    is_wanted: bool,
+) -> Result<Option<Edit>> {
+    if !is_wanted {
+        return Ok(None);
+    }
+    let statement = json!({ "Effect": "Allow", "Action": ["kms:ListKeys", "kms:ListAliases"], "Resource": "*" });
+    let ours = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
+    let present = read_inline(client, identity, LISTING_POLICY).await?;
+    ensure!(
+        present.as_ref().is_none_or(|present| *present == ours),
+        "{} has a policy {LISTING_POLICY} that this command did not write; nothing was changed",
+        identity.name
+    );
+    let text = (direction == Direction::Allow).then_some(ours);
+    Ok((text != present).then(|| Edit::InlinePolicy {
+        identity: identity.clone(),
+        name: LISTING_POLICY.into(),
+        text,
+    }))
+}
+
+async fn read_inline(client: &Client, identity: &Identity, name: &str) -> Result<Option<String>> {
+    let names = identity.kind.names();
+    match client
+        .call_iam(names.get_policy, &[(names.parameter, &identity.name), ("PolicyName", name)])
+        .await
+    {
+        Ok(answer) => Ok(Some(
+            percent_decode_str(json_string_field(&answer, "PolicyDocument"))
+                .decode_utf8()?
+                .into_owned(),
+        )),
+        Err(error) if error_code(&error) == Some("NoSuchEntity") => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl Edit {
+    pub async fn make(&self, client: &Client) -> Result<()> {
+        match self {
+            Self::KeyPolicy { key_arn, version, text } => {
+                let request = PutKeyPolicyRequest {
+                    key_id: Some(key_arn.clone()),
+                    policy_name: Some("default".into()),
+                    policy: Some(text.clone()),
+                    ..Default::default()
+                };
+                let (backend, input) = (Backend::of_client(client), serde_json::to_value(request)?);
+                let answer = backend.kms("PutKeyPolicy", &input, Some(version)).await;
+                answer.map_err(|error| mark_unfinished("PutKeyPolicy", error))?;
+            }
+            Self::InlinePolicy { identity, name, text } => {
+                let names = identity.kind.names();
+                let mut fields =
+                    vec![(names.parameter, identity.name.as_str()), ("PolicyName", name)];
+                fields.extend(text.as_deref().map(|text| ("PolicyDocument", text)));
+                let action = if text.is_some() { names.put_policy } else { names.delete_policy };
+                client.change_iam(action, &fields).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Edit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::KeyPolicy { .. } => f.write_str("the key policy"),
+            Self::InlinePolicy { identity, name, .. } => {
+                write!(f, "the policy {name} of {} {}", identity.kind.names().noun, identity.name)
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The user, the group or the role that gains or loses the use of a key.
+
+use anyhow::{Context, Result};
+use clap::Args;
+use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_types::{GroupName, PARTITION, RoleName, UserName};
+
+use crate::access::listing::ACCESS_DENIED;
+
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+pub(super) struct IdentityArguments {
+    /// Name of a user or an application.
+    #[arg(long, value_name = "NAME")]
+    user: Option<UserName>,
+    /// Name of a group of users.
+    #[arg(long, value_name = "NAME")]
+    group: Option<GroupName>,
+    /// Name of a role.
+    #[arg(long, value_name = "NAME")]
+    role: Option<RoleName>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    User,
+    Group,
+    Role,
+}
+
+/// The names that IAM has for one kind of identity.
+pub(super) struct IamNames {
+    pub noun: &'static str,
+    pub parameter: &'static str,
+    pub get_policy: &'static str,
+    pub put_policy: &'static str,
+    pub delete_policy: &'static str,
+}
+
+impl Kind {
+    pub fn names(self) -> IamNames {
+        let [noun, parameter, get_policy, put_policy, delete_policy] = match self {
+            Self::User => {
+                ["user", "UserName", "GetUserPolicy", "PutUserPolicy", "DeleteUserPolicy"]
+            }
+            Self::Group => {
+                ["group", "GroupName", "GetGroupPolicy", "PutGroupPolicy", "DeleteGroupPolicy"]
+            }
+            Self::Role => {
+                ["role", "RoleName", "GetRolePolicy", "PutRolePolicy", "DeleteRolePolicy"]
+            }
+        };
+        IamNames { noun, parameter, get_policy, put_policy, delete_policy }
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Identity {
+    pub kind: Kind,
+    pub name: String,
+    /// The ARN of the user or the role, or those of the group's members.
+    pub principals: Vec<String>,
+}
+
+impl Identity {
+    pub async fn find(client: &Client, arguments: IdentityArguments) -> Result<Self> {
+        let (kind, name, action, member) = match &arguments {
+            IdentityArguments { user: Some(name), .. } => {
+                (Kind::User, name.as_str(), "GetUser", "User")
+            }
+            IdentityArguments { role: Some(name), .. } => {
+                (Kind::Role, name.as_str(), "GetRole", "Role")
+            }
+            IdentityArguments { group, .. } => (
+                Kind::Group,
+                group.as_ref().context("name a user, a group or a role")?.as_str(),
+                "GetGroup",
+                "Users",
+            ),
+        };
+        let fields = [(kind.names().parameter, name)];
+        let found = match kind {
+            Kind::Group => client.list_iam(action, &fields, member).await,
+            _ => client.call_iam(action, &fields).await.map(|answer| vec![answer[member].clone()]),
+        };
+        let principals = match found {
+            Ok(found) => found.iter().map(|one| json_string_field(one, "Arn").to_owned()).collect(),
+            // The administrator of a key may have no permission in IAM. Most ARNs have no path, and
+            // the cluster refuses a key policy that names nobody.
+            Err(error) if kind != Kind::Group && error_code(&error) == Some(ACCESS_DENIED) => {
+                let (account, noun) = (client.account().await?, kind.names().noun);
+                vec![format!("arn:{PARTITION}:iam::{account}:{noun}/{name}")]
+            }
+            Err(error) => return Err(error.context("nothing was changed")),
+        };
+        Ok(Self { kind, name: name.to_owned(), principals })
+    }
+
+    /// Returns the ARN by which a key policy names this identity. It cannot name a group.
+    pub fn in_key_policy(&self) -> Option<&str> {
+        self.principals.first().filter(|_| self.kind != Kind::Group).map(String::as_str)
+    }
+}

@@ -1,0 +1,179 @@
+//! Changes the statements that allow the use of a key, and leaves all others as they are.
+//!
+//! A statement counts as ours only if it has the form that our commands write: it allows nothing but
+//! uses of the key, and has no condition.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use super::Direction;
+use crate::access::key_permissions::expand_wildcard;
+
+/// `key create --key-user` and AWS's console write this Sid too.
+const SID: &str = "Allow use of the key";
+
+/// Actions without wildcards.
+pub(super) type Actions = BTreeSet<String>;
+
+pub(super) struct Change {
+    pub direction: Direction,
+    pub actions: Actions,
+    /// Every use of this key, as policies spell it.
+    uses: Vec<&'static str>,
+}
+
+impl Change {
+    pub fn new(direction: Direction, actions: &[&'static str], uses: &[&'static str]) -> Self {
+        Self { direction, actions: expand(actions), uses: uses.to_vec() }
+    }
+
+    /// Returns the key policy in which `principal` has the changed actions, unless it has them already.
+    pub fn of_key_policy(&self, policy: &str, principal: &str) -> Result<Option<Value>> {
+        let mut policy = parse(policy)?;
+        let is_ours = |statement: &Value| {
+            statement["Sid"] == SID
+                && statement["Resource"] == "*"
+                && has_only(&statement["Principal"], &["AWS"])
+        };
+        let template =
+            json!({ "Sid": SID, "Effect": "Allow", "Principal": { "AWS": [] }, "Resource": "*" });
+        if !self.apply(&mut policy, &is_ours, template, "/Principal/AWS", principal) {
+            return Ok(None);
+        }
+        // The unique id of a deleted user or role allows nobody anything, and no new policy may have one.
+        for statement in
+            statements(&mut policy).iter_mut().filter(|it| is_ours(it) && it["Effect"] == "Allow")
+        {
+            retain(&mut statement["Principal"]["AWS"], |name| !is_unique_id(name));
+        }
+        statements(&mut policy).retain(|statement| statement["Principal"]["AWS"] != json!([]));
+        Ok(Some(policy))
+    }
+
+    /// Like [`Self::of_key_policy`], for an inline policy, which may not exist yet or end up empty.
+    pub fn of_inline_policy(&self, policy: Option<&str>, key_arn: &str) -> Result<Option<Value>> {
+        let mut policy =
+            parse(policy.unwrap_or(r#"{ "Version": "2012-10-17", "Statement": [] }"#))?;
+        let template = json!({ "Effect": "Allow", "Resource": [] });
+        Ok(self.apply(&mut policy, &|_| true, template, "/Resource", key_arn).then_some(policy))
+    }
+
+    /// Moves `name` from our statements to one with its new actions. `list` is the JSON pointer to the
+    /// names within a statement. Returns whether the actions have changed.
+    fn apply(
+        &self,
+        policy: &mut Value,
+        is_ours: &dyn Fn(&Value) -> bool,
+        template: Value,
+        list: &str,
+        name: &str,
+    ) -> bool {
+        let actions_of =
+            |statement: &Value| self.actions_of(statement).filter(|_| is_ours(statement));
+        let statements = statements(policy);
+        let mut before = Actions::new();
+        statements.retain_mut(|statement| {
+            let Some(actions) = actions_of(statement) else { return true };
+            let Some(names) =
+                statement.pointer_mut(list).filter(|names| texts(names).contains(&name))
+            else {
+                return true;
+            };
+            before.extend(actions);
+            retain(names, |other| other != name);
+            *names != json!([])
+        });
+        let after = match self.direction {
+            Direction::Allow => &before | &self.actions,
+            Direction::Disallow => &before - &self.actions,
+        };
+        if !after.is_empty() {
+            let same = statements
+                .iter()
+                .position(|statement| actions_of(statement).as_ref() == Some(&after));
+            let position = same.unwrap_or_else(|| {
+                let mut statement = template;
+                statement["Action"] =
+                    if after == expand(&self.uses) { json!(self.uses) } else { json!(after) };
+                statements.push(statement);
+                statements.len() - 1
+            });
+            if let Some(names) = statements[position].pointer_mut(list) {
+                *names = texts(names).into_iter().chain([name]).collect();
+            }
+        }
+        after != before
+    }
+
+    /// Returns the actions of a statement that has our form.
+    fn actions_of(&self, statement: &Value) -> Option<Actions> {
+        let elements = ["Sid", "Effect", "Principal", "Action", "Resource"];
+        let is_plain = statement["Effect"] == "Allow"
+            && has_only(statement, &elements)
+            && !statement["Resource"].is_null();
+        let known = || {
+            self.uses
+                .iter()
+                .copied()
+                .flat_map(|action| [vec![action], expand_wildcard(action)].concat())
+        };
+        let named =
+            texts(&statement["Action"]).into_iter().map(|action| known().find(|it| *it == action));
+        named.collect::<Option<Vec<_>>>().filter(|_| is_plain).map(|actions| expand(&actions))
+    }
+}
+
+fn expand(actions: &[&'static str]) -> Actions {
+    actions.iter().copied().flat_map(expand_wildcard).map(str::to_owned).collect()
+}
+
+fn parse(policy: &str) -> Result<Value> {
+    let policy: Value = serde_json::from_str(policy)?;
+    ensure!(policy.is_object(), "the policy is not a JSON object");
+    ensure!(
+        !has_fraction(&policy),
+        "the policy has a number that could lose digits if it were written again; put that number in quotes"
+    );
+    Ok(policy)
+}
+
+fn has_fraction(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_fraction),
+        Value::Object(members) => members.values().any(has_fraction),
+        other => other.is_f64(),
+    }
+}
+
+/// A policy may have one statement in the place of a list.
+pub(super) fn statements(policy: &mut Value) -> &mut Vec<Value> {
+    let statements = &mut policy["Statement"];
+    if !statements.is_array() {
+        *statements = json!([statements.take()]);
+    }
+    statements.as_array_mut().expect("invariant: the statements have just become a list")
+}
+
+fn has_only(object: &Value, names: &[&str]) -> bool {
+    object
+        .as_object()
+        .is_some_and(|members| members.keys().all(|name| names.contains(&name.as_str())))
+}
+
+/// A policy may have one text in the place of a list.
+fn texts(value: &Value) -> Vec<&str> {
+    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    items.iter().filter_map(Value::as_str).collect()
+}
+
+fn retain(list: &mut Value, keeps: impl Fn(&str) -> bool) {
+    if !texts(list).into_iter().all(&keeps) {
+        *list = texts(list).into_iter().filter(|text| keeps(text)).collect();
+    }
+}
+
+fn is_unique_id(principal: &str) -> bool {
+    principal.starts_with("AIDA") || principal.starts_with("AROA")
+}

@@ -1,0 +1,71 @@
+//! `keystead config check`.
+
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use clap::Subcommand;
+use keystead_config::Config;
+use keystead_install::ConfigArguments;
+use keystead_install::packaged_service::ServiceUser;
+use keystead_lifecycle::seals::AutomaticSeals;
+use keystead_node::setup::{load_kmip_tls, load_operator_tls, load_tls, read_join_credential};
+use keystead_oidc::{IssuerConfig, Issuers};
+use keystead_terminal::output::print_line;
+use keystead_terminal::prompt::{eprint_line, warn};
+
+/// `keystead config`
+#[derive(Subcommand)]
+pub enum ConfigCommand {
+    /// Validate a configuration file.
+    Check(ConfigArguments),
+}
+
+pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
+    let config = Config::load(arguments.path())?;
+    config.fips.enforce()?;
+    switch_to_service_user(&config);
+    // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
+    let missing = |path: &&Path| !path.exists();
+    let files = config.seals.files.iter().map(PathBuf::as_path);
+    for path in files.clone().chain(config.cluster.join_secret_file.as_deref()).filter(missing) {
+        eprint_line(&format!(
+            "{} does not exist yet; `keystead cluster init` creates it, or copy it from a \
+            member",
+            path.display()
+        ));
+    }
+    let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
+    let files = AutomaticSeals { files, ..AutomaticSeals::default() };
+    files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
+    load_tls(&config)?;
+    load_operator_tls(&config)?;
+    load_kmip_tls(&config)?;
+    let secret = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
+    secret.map(read_join_credential).transpose()?;
+    Issuers::new(&config.oidc_issuers)?;
+    config.oidc_issuers.iter().try_for_each(IssuerConfig::check_key_file)?;
+    config.otlp.check_files()?;
+    config.external.key_store_backends(&config.region)?;
+    config.external.load_attestation_cas()?;
+    warn(config.warnings());
+    print_line(&format!("{} is valid", arguments.path().display()))
+}
+
+/// If run as root, re-executes this command as the owner of the data directory, or else of a seal
+/// file. The service runs as that user, so the check then has the same access to files.
+fn switch_to_service_user(config: &Config) {
+    let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
+    let paths = std::iter::once(&config.data_dir).chain(&config.seals.files);
+    let owned = paths.filter_map(|path| std::fs::metadata(path).ok()).find(|file| file.uid() != 0);
+    let Some(owned) = owned.filter(|_| is_root) else { return };
+    let user = owned.uid().to_string();
+    let has_name = Command::new("id").arg(&user).output().is_ok_and(|said| said.status.success());
+    let mut again = ServiceUser { uid: owned.uid(), gid: owned.gid() }.setpriv();
+    again.arg(if has_name { "--init-groups" } else { "--clear-groups" });
+    let program = std::env::current_exe().unwrap_or_else(|_| "keystead".into());
+    let failed = again.arg(program).args(std::env::args_os().skip(1)).exec();
+    eprint_line(&format!("cannot check as user {user}, only as root: setpriv: {failed}"));
+}

@@ -1,0 +1,99 @@
+//! `keystead key create`.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use keystead_aws_client::{Client, json_string_field, may_be_done};
+use keystead_cluster_client::{AccountAccess, Backend, NewKey};
+use keystead_terminal::output;
+use serde_json::json;
+
+use super::policy;
+
+#[derive(Args)]
+pub(super) struct CreateArguments {
+    /// Key spec: SYMMETRIC_DEFAULT, RSA_4096, ECC_NIST_P256, HMAC_256, ML_DSA_65, ML_KEM_768
+    /// and others.
+    #[arg(long, default_value = "SYMMETRIC_DEFAULT")]
+    spec: String,
+    /// Key usage: ENCRYPT_DECRYPT (default for symmetric keys), SIGN_VERIFY,
+    /// GENERATE_VERIFY_MAC, KEY_AGREEMENT or ENCAPSULATE_DECAPSULATE.
+    #[arg(long)]
+    usage: Option<String>,
+    /// Description of the key.
+    #[arg(long, default_value = "")]
+    description: String,
+    /// Alias to create for the key, with or without `alias/`.
+    #[arg(long)]
+    alias: Option<String>,
+    /// Tag of the key; may be repeated.
+    #[arg(long = "tag", value_name = "NAME=VALUE", value_parser = parse_tag)]
+    tags: Vec<(String, String)>,
+    /// Let this principal use the key: user/NAME, role/NAME or an ARN; may be repeated.
+    #[arg(long = "key-user", value_name = "PRINCIPAL", conflicts_with = "policy")]
+    users: Vec<String>,
+    /// JSON file with the key policy, or - for standard input.
+    #[arg(long, value_name = "FILE")]
+    policy: Option<PathBuf>,
+    /// Origin of the key material; with EXTERNAL, the key waits for `keystead key import`.
+    #[arg(long, value_parser = ["AWS_KMS", "EXTERNAL"])]
+    origin: Option<String>,
+    /// Create a multi-Region primary key, which can have replicas in other Regions.
+    #[arg(long)]
+    multi_region: bool,
+}
+
+impl CreateArguments {
+    fn into_key(self) -> Result<NewKey> {
+        let Self { spec, usage, description, alias, tags, users, origin, .. } = self;
+        let (policy, is_multi_region) =
+            (self.policy.as_deref().map(read_policy).transpose()?, self.multi_region);
+        Ok(NewKey { spec, usage, description, alias, tags, policy, users, origin, is_multi_region })
+    }
+}
+
+pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments) -> Result<()> {
+    let key = arguments.into_key()?;
+    let account = if key.users.is_empty() { String::new() } else { client.account().await? };
+    let (input, alias) = (key.input(&account)?, key.alias_name());
+    if let Some(alias) = &alias
+        && let Ok(found) = client.call("DescribeKey", &json!({ "KeyId": alias })).await
+    {
+        let id = json_string_field(&found["KeyMetadata"], "KeyId");
+        bail!("{alias} already exists, for key {id}; nothing was created");
+    }
+    // A policy may forbid the alias, and CreateKey does not say which principal is unknown.
+    if input.get("Policy").is_some() || alias.is_some() {
+        let backend =
+            Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
+        key.rehearse(&backend, &input).await.context("nothing was created")?;
+    }
+    let created = client.change("CreateKey", &input).await.map_err(|error| match &alias {
+        Some(alias) if may_be_done(&error) => error.context(format!("{alias} was not created")),
+        _ => error,
+    })?;
+    let metadata = &created["KeyMetadata"];
+    if let Some(alias) = alias {
+        let id = json_string_field(metadata, "KeyId");
+        let named =
+            client.change("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": id })).await;
+        named.map_err(|error| {
+            let alias = if may_be_done(&error) { "and perhaps" } else { "but not" };
+            error.context(format!("key {id} was created, {alias} its alias"))
+        })?;
+    }
+    output::print_field(json, metadata, "KeyId")
+}
+
+fn parse_tag(text: &str) -> Result<(String, String)> {
+    let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
+    ensure!(!text.contains(','), "a tag has no comma; repeat --tag NAME=VALUE for several");
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn read_policy(file: &Path) -> Result<String> {
+    let policy = policy::read(file)?;
+    ensure!(!policy.trim().is_empty(), "the policy in {} is empty", file.display());
+    Ok(policy)
+}

@@ -1,0 +1,243 @@
+//! `keystead cluster salvage`: compares the cluster with another of its histories, and adds keys.
+
+use std::path::PathBuf;
+use std::slice;
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use keystead_admin::AdminSocket;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto::SalvageKeyRequest;
+use keystead_lifecycle::salvage::seal_requests;
+use keystead_recovery::{History, Survey};
+use keystead_state::salvage::Loss;
+use keystead_state::{Revocation, SALVAGE_VERSION, StoredKeys, View};
+use keystead_terminal::output::{self, OutputFormat, escape_controls, print_section};
+use keystead_terminal::prompt::{confirm, eprint_line};
+use keystead_types::{KeyArn, KeyId};
+use serde_json::{Value, json};
+
+use crate::recover::new_incarnation::RootKeyArguments;
+use crate::recover::state_choice::eprint_lines;
+use crate::recover::survey::{self, Access, Scope, report};
+
+/// Arguments of `keystead cluster salvage`.
+#[derive(Args)]
+pub struct SalvageArguments {
+    #[command(flatten)]
+    root_key_args: RootKeyArguments,
+    /// Backup file, archive, or data directory of a stopped node, of the same cluster.
+    #[arg(value_name = "SOURCE")]
+    source: PathBuf,
+    /// Add all missing keys, key material and stored keys, except what may have been deleted on purpose.
+    #[arg(long)]
+    all: bool,
+    /// Add this key or its missing material, even if it was deleted on purpose; may be repeated.
+    #[arg(long = "key", alias = "key-id", value_name = "KEY", value_parser = parse_key_id)]
+    keys: Vec<KeyId>,
+    /// Do not compare the members, the archive and the scheduled backups, which may take long.
+    #[arg(long)]
+    source_only: bool,
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
+    output: OutputFormat,
+}
+
+pub async fn run(arguments: SalvageArguments) -> Result<()> {
+    let config = arguments.root_key_args.config.harden_and_load()?;
+    let socket = config.data_dir.join(AdminSocket::FILE_NAME);
+    let mut client = AdminClient::connect_local(&socket).await?;
+    let scope = Scope {
+        reads_configured_places: !arguments.source_only,
+        asks_members: !arguments.source_only,
+        ..Scope::everything(Access::ReadOnly, slice::from_ref(&arguments.source))
+    };
+    let survey =
+        Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?.survey;
+    let position = survey.local_history().filter(|position| survey.histories[*position].serves());
+    let position = position.context("this node does not serve; run `keystead recover`")?;
+    let own = &survey.histories[position];
+    let ours = own.view();
+    let others = named_histories(&survey, own)?;
+    eprint_lines(&report::gaps(&survey));
+    let losses_by_history = find_losses(&arguments, ours, &others);
+    let losses = losses_by_history.concat();
+    let chosen = choose(&arguments, &losses)?;
+    let revocations = others.iter().flat_map(|other| ours.revocations_in(other.view()));
+    print_comparison(&arguments, &losses, &Vec::from_iter(revocations))?;
+    for key in others.iter().flat_map(|other| ours.deletions_cancelled_in(other.view())) {
+        eprint_line(&format!(
+            "warning: key {key} is pending deletion here, but not in the source."
+        ));
+    }
+    for other in &others {
+        warn_of_stored_keys(ours, other.view());
+    }
+    mention_other_sources(&survey, position);
+    if chosen.is_empty() {
+        let hint = match losses.iter().any(|loss| loss.obstacle.is_none()) {
+            true => " Choose keys with --all or --key.",
+            false => "",
+        };
+        eprint_line(&format!("Nothing was added.{hint}"));
+        return Ok(());
+    }
+    ensure!(
+        ours.cluster_version() >= SALVAGE_VERSION,
+        "this needs cluster version {SALVAGE_VERSION}: upgrade all members first"
+    );
+    confirm(arguments.yes, &format!("Add {} of these to the cluster?", chosen.len()))?;
+    let mut expected = ours.stored_keys().clone();
+    for (other, losses) in others.iter().zip(&losses_by_history) {
+        let chosen = Vec::from_iter(losses.iter().filter(|loss| is_chosen(&arguments, loss)));
+        add_keys(&mut client, own, &mut expected, other, &chosen).await?;
+    }
+    let complete = chosen.iter().filter(|loss| loss.conflicting_stored_keys.is_empty()).count();
+    let (added, left) = (chosen.len(), losses.len() - complete);
+    eprint_line(&format!("Added: {added}. Still missing: {left}."));
+    eprint_line(
+        "Keys arrive disabled, unpublished and without grants. Repeat the revocations yourself.",
+    );
+    Ok(())
+}
+
+/// Returns the losses of each history. Its stored keys may conflict with those that an earlier one adds.
+fn find_losses(arguments: &SalvageArguments, ours: &View, others: &[&History]) -> Vec<Vec<Loss>> {
+    let mut expected = ours.stored_keys().clone();
+    let mut losses_by_history = Vec::new();
+    for other in others {
+        let losses = ours.losses_after(&expected, other.view());
+        for loss in losses.iter().filter(|loss| is_chosen(arguments, loss)) {
+            ours.expect_salvage(&mut expected, other.view(), loss);
+        }
+        losses_by_history.push(losses);
+    }
+    losses_by_history
+}
+
+/// Warns of the stored keys of `other` that clients do not get from `ours`, even after a salvage.
+pub fn warn_of_stored_keys(ours: &View, other: &View) {
+    for conflict in ours.stored_key_conflicts(other) {
+        eprint_line(&format!("warning: {conflict}."));
+    }
+}
+
+fn parse_key_id(text: &str) -> Result<KeyId, String> {
+    let by_arn = text.parse::<KeyArn>().map(|arn| arn.id).ok();
+    by_arn.or_else(|| text.parse().ok()).ok_or_else(|| "it is not a key id or ARN".to_owned())
+}
+
+/// Adds keys of another history to the cluster that serves. `expected` begins as its stored keys.
+pub async fn add_keys(
+    client: &mut AdminClient,
+    own: &History,
+    expected: &mut StoredKeys,
+    other: &History,
+    losses: &[&Loss],
+) -> Result<()> {
+    let requests =
+        losses.iter().map(|loss| seal_requests(&own.state, expected, &other.state, &loss.key));
+    let requests: Vec<_> = requests.collect::<Result<_, _>>()?;
+    let source = &other.sources[0].location;
+    for (added, (loss, of_key)) in losses.iter().zip(requests).enumerate() {
+        for sealed_key in of_key {
+            let request =
+                SalvageKeyRequest { region: String::new(), sealed_key, source: source.clone() };
+            let answer = client.root_of_trust().salvage_key(request).await.into_message();
+            answer.with_context(|| {
+                format!(
+                    "add key {}, after {added} others; repeat the command to go on",
+                    loss.key.id
+                )
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the histories of this cluster that the operator's source has. An archive may have several.
+fn named_histories<'s>(survey: &'s Survey, own: &History) -> Result<Vec<&'s History>> {
+    let cluster = own.view().cluster_id().context("this node has no state")?;
+    let named = survey.histories.iter().filter(|history| history.is_named());
+    let found =
+        Vec::from_iter(named.filter(|history| history.view().cluster_id() == Some(cluster)));
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    if let Some(other) = survey.clusters_in_question().into_iter().find(|other| *other != cluster) {
+        bail!("the source is of cluster {other}, and this is cluster {cluster}");
+    }
+    match survey.unread.iter().find(|unread| unread.is_named) {
+        Some(unread) => bail!("{unread}"),
+        None => bail!("the source has no state that can be read"),
+    }
+}
+
+fn mention_other_sources(survey: &Survey, position: usize) {
+    for shortfall in survey.shortfalls(position) {
+        let other = &survey.histories[shortfall.other];
+        if !other.is_named() {
+            let source = escape_controls(&other.sources[0].to_string());
+            eprint_line(&format!(
+                "warning: {source} also has changes that the cluster lacks. `keystead recover` lists them."
+            ));
+        }
+    }
+}
+
+fn choose<'l>(arguments: &SalvageArguments, losses: &'l [Loss]) -> Result<Vec<&'l Loss>> {
+    for id in &arguments.keys {
+        match losses.iter().find(|loss| loss.key.id == *id).map(|loss| loss.obstacle) {
+            None => {
+                bail!("the source has nothing of key {id} that is missing; nothing was changed")
+            }
+            Some(Some(why)) => bail!("key {id} cannot be added: {why}; nothing was changed"),
+            Some(None) => {}
+        }
+    }
+    Ok(losses.iter().filter(|loss| is_chosen(arguments, loss)).collect())
+}
+
+fn is_chosen(arguments: &SalvageArguments, loss: &Loss) -> bool {
+    let is_named = arguments.keys.contains(&loss.key.id) && loss.obstacle.is_none();
+    is_named || (arguments.all && loss.is_added_by_default())
+}
+
+fn print_comparison(
+    arguments: &SalvageArguments,
+    losses: &[Loss],
+    revocations: &[Revocation],
+) -> Result<()> {
+    let loss_row = |loss: &Loss| {
+        let deleted = "it may have been deleted on purpose, so only --key adds it";
+        let note = loss.obstacle.map(|why| why.to_string());
+        let note = note.or_else(|| loss.may_be_deleted.then(|| deleted.to_owned()));
+        let has_conflicts = !loss.conflicting_stored_keys.is_empty();
+        json!({
+            "KeyId": loss.key.id.to_string(),
+            "Account": loss.key.account.to_string(),
+            "Missing": loss.what_is_missing(),
+            "Materials": loss.missing_materials,
+            "StoredKeys": loss.missing_stored_keys,
+            "ConflictingStoredKeys": loss.conflicting_stored_keys,
+            "Chosen": is_chosen(arguments, loss),
+            "Note": note.or_else(|| has_conflicts.then(|| report::conflicting_stored_keys(loss))),
+        })
+    };
+    let revocation_row =
+        |one: &Revocation| json!({ "Kind": one.kind, "InSource": one.there, "Name": one.name });
+    let losses: Vec<Value> = losses.iter().map(loss_row).collect();
+    let revocations: Vec<Value> = revocations.iter().map(revocation_row).collect();
+    if arguments.output == OutputFormat::Json {
+        return output::print_object(
+            true,
+            &json!({ "Missing": losses, "Revocations": revocations }),
+        );
+    }
+    let columns = ["KeyId", "Account", "Missing", "Materials", "StoredKeys", "Chosen", "Note"];
+    print_section("Missing in the cluster", &columns, &losses)?;
+    print_section("Perhaps revoked in the source", &["Kind", "InSource", "Name"], &revocations)
+}

@@ -1,0 +1,80 @@
+//! The guard of the commands that are told which state to take: `cluster recover` and `backup restore`.
+
+use anyhow::{Result, bail, ensure};
+use keystead_recovery::{Caution, Survey};
+use keystead_terminal::output::escape_controls;
+use keystead_terminal::prompt::eprint_line;
+
+use crate::recover::survey::report;
+
+/// Refuses a history that lacks something which another source has, unless the operator has chosen it.
+/// The caller judges the faults of the sources that the operator has named.
+///
+/// With `is_copy`, the new cluster replaces nothing, so it need not have the changes of earlier copies.
+pub fn ensure_nothing_is_dropped(
+    survey: &Survey,
+    position: usize,
+    is_chosen: bool,
+    is_copy: bool,
+) -> Result<()> {
+    let history = &survey.histories[position];
+    let matters = |other: usize| !(is_copy && survey.histories[other].is_copy_beside(history));
+    let mut shortfalls = survey.shortfalls(position);
+    shortfalls.retain(|one| matters(one.other));
+    let mut cautions = survey.cautions(position);
+    cautions.retain(|caution| match caution {
+        Caution::Unread(unread) => !unread.is_named && unread.claim.is_some(),
+        Caution::Rival(_) | Caution::OlderRootKey(_) | Caution::MayServeElsewhere(_) => true,
+        Caution::IsCopy(_) => !is_copy,
+        _ => false,
+    });
+    if shortfalls.is_empty() && cautions.is_empty() {
+        return Ok(());
+    }
+    eprint_lines(&report::histories(survey));
+    let contenders = survey.contenders(&survey.plan(position));
+    eprint_lines(&match contenders.is_empty() {
+        true => report::shortfalls(survey, position, &shortfalls),
+        false => report::mutual_shortfalls(survey, &contenders),
+    });
+    let mut alternatives = survey.named_alternatives(position, is_chosen);
+    alternatives.retain(|other| matters(*other));
+    ensure_one_is_named(survey, position, &alternatives)?;
+    eprint_lines(&Vec::from_iter(cautions.iter().map(|caution| format!("Take care: {caution}."))));
+    let name = survey.name_of(position);
+    ensure!(
+        is_chosen,
+        "this would take history {name}, and other sources have more; nothing was changed. `keystead \
+         recover` proposes the plan that loses least, and lets you choose any history. To go on with \
+         this state, add --choose-this-state"
+    );
+    eprint_line(&format!(
+        "You have chosen history {name}. `keystead cluster salvage` can add keys later."
+    ));
+    Ok(())
+}
+
+/// Refuses to decide between timelines that ran at the same time, if the operator's source has several.
+fn ensure_one_is_named(survey: &Survey, position: usize, alternatives: &[usize]) -> Result<()> {
+    if alternatives.is_empty() {
+        return Ok(());
+    }
+    let mut positions = alternatives.to_vec();
+    positions.push(position);
+    positions.sort_unstable();
+    let sources = Vec::from_iter(positions.into_iter().map(|at| {
+        let source = &survey.histories[at].sources[0];
+        let location = escape_controls(&source.location);
+        format!("{location} (history {}, up to {})", survey.name_of(at), source.time)
+    }));
+    bail!(
+        "the source has timelines that ran at the same time, and any of them may be a test; nothing was \
+         changed. Go on with the one that your clients have used. `keystead recover` lets you choose \
+         it, and adds the keys of the others. Name one to restore it alone: {}",
+        sources.join(", ")
+    )
+}
+
+pub fn eprint_lines(lines: &[String]) {
+    lines.iter().for_each(|line| eprint_line(&escape_controls(line)));
+}

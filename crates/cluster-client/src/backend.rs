@@ -1,0 +1,200 @@
+//! Calls the cluster, with AWS credentials or as an operator.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::future::BoxFuture;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto;
+use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
+use keystead_audit_client::Transport;
+use keystead_aws_client::{Client, error_code};
+use keystead_crypto::digest::sha256;
+use keystead_review_api::credentials::{self, CredentialPage, ListCredentials};
+use keystead_review_api::{self as api, Operation};
+use keystead_types::lower_hex;
+use parking_lot::Mutex;
+use serde_json::Value;
+
+const THROTTLED_ATTEMPTS: usize = 12;
+const THROTTLED_DELAY: Duration = Duration::from_millis(250);
+
+pub struct AccountAccess {
+    client: Mutex<Client>,
+    /// Whether the credentials are those of the environment, where `keystead login` may renew them.
+    can_reload: bool,
+}
+
+impl AccountAccess {
+    pub fn fixed(client: Client) -> Self {
+        Self { client: Mutex::new(client), can_reload: false }
+    }
+
+    pub fn of_environment(client: Client) -> Self {
+        Self { client: Mutex::new(client), can_reload: true }
+    }
+
+    async fn call(
+        &self,
+        service: &str,
+        target: &str,
+        input: &Value,
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
+        let (mut attempts, mut may_reload) = (1, self.can_reload);
+        loop {
+            let client = self.client.lock().clone();
+            let result = client.call_with_header(service, target, input, header).await;
+            match result.as_ref().err().and_then(error_code) {
+                Some("ThrottlingException") if attempts < THROTTLED_ATTEMPTS => {
+                    attempts += 1;
+                    tokio::time::sleep(THROTTLED_DELAY).await;
+                }
+                Some("ExpiredTokenException" | "UnrecognizedClientException") if may_reload => {
+                    may_reload = false;
+                    let renewed = client.with_reloaded_credentials().await?;
+                    *self.client.lock() = renewed;
+                }
+                _ => return result,
+            }
+        }
+    }
+}
+
+pub struct OperatorAccess {
+    /// Each page connects anew, so the console outlives a restart of the node.
+    pub connect: Box<dyn Fn() -> BoxFuture<'static, Result<AdminClient>> + Send + Sync>,
+    /// Empty for the node's only Region.
+    pub region: String,
+    /// The account whose keys the pages show, if there are no AWS credentials.
+    pub account: String,
+}
+
+impl OperatorAccess {
+    fn request(&self, operation: &str, json: Vec<u8>) -> proto::ReviewRequest {
+        let (region, account) = (self.region.clone(), self.account.clone());
+        proto::ReviewRequest { region, account, operation: operation.to_owned(), json }
+    }
+}
+
+fn explain_old_node(error: anyhow::Error) -> anyhow::Error {
+    match error_code(&error) {
+        Some("UnknownOperationException") => {
+            error.context("this needs a node of a later release of Keystead")
+        }
+        _ => error,
+    }
+}
+
+/// With both kinds of access, the operator's serves only what no account can see.
+pub struct Backend {
+    pub account: Option<AccountAccess>,
+    pub operator: Option<OperatorAccess>,
+}
+
+impl Backend {
+    pub fn of_client(client: &Client) -> Self {
+        Self { account: Some(AccountAccess::fixed(client.clone())), operator: None }
+    }
+
+    pub async fn review<O: Operation>(&self, input: &O) -> Result<O::Output> {
+        let Some(account) = &self.account else { return self.review_as_operator(input).await };
+        let target = format!("{}{}", api::TARGET_PREFIX, O::NAME);
+        let output = account.call(api::SERVICE, &target, &serde_json::to_value(input)?, None).await;
+        Ok(serde_json::from_value(output.map_err(explain_old_node)?)?)
+    }
+
+    pub async fn review_as_operator<O: Operation>(&self, input: &O) -> Result<O::Output> {
+        let (mut admin, operator) = self.admin().await?;
+        let request = operator.request(O::NAME, serde_json::to_vec(input)?);
+        Ok(serde_json::from_slice(&admin.review(request).await?.json)?)
+    }
+
+    /// Calls KMS. With `if_policy`, PutKeyPolicy replaces only the policy of that version.
+    pub async fn kms(
+        &self,
+        operation: &str,
+        input: &Value,
+        if_policy: Option<&str>,
+    ) -> Result<Value> {
+        let header = if_policy.map(|version| (api::IF_POLICY_HEADER, version));
+        self.kms_with_header(operation, input, header).await
+    }
+
+    /// Makes a change. If another instance of the console has just sent the same confirmation, the
+    /// cluster takes this call for a retry.
+    pub async fn kms_once(
+        &self,
+        operation: &str,
+        input: &Value,
+        confirmation: &str,
+    ) -> Result<Value> {
+        let id = lower_hex(&sha256(confirmation.as_bytes())[..16]);
+        let header = (!confirmation.is_empty()).then_some(("amz-sdk-invocation-id", id.as_str()));
+        self.kms_with_header(operation, input, header).await
+    }
+
+    async fn kms_with_header(
+        &self,
+        operation: &str,
+        input: &Value,
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
+        let account = self
+            .account
+            .as_ref()
+            .context("an operator only reads keys; start the console with AWS credentials")?;
+        account.call("kms", &format!("TrentService.{operation}"), input, header).await
+    }
+
+    pub async fn credentials(&self, input: &ListCredentials) -> Result<CredentialPage> {
+        let name = <ListCredentials as credentials::Operation>::NAME;
+        if let Some(account) = &self.account {
+            let target = format!("{}{name}", credentials::TARGET_PREFIX);
+            let output = account.call("kms", &target, &serde_json::to_value(input)?, None).await;
+            return Ok(serde_json::from_value(output.map_err(explain_old_node)?)?);
+        }
+        let (mut admin, operator) = self.admin().await?;
+        let request = operator.request(name, serde_json::to_vec(input)?);
+        Ok(serde_json::from_slice(&admin.api().credentials(request).await.into_message()?.json)?)
+    }
+
+    pub async fn admin(&self) -> Result<(AdminClient, &OperatorAccess)> {
+        let operator = self.operator.as_ref().context("only operators can do this")?;
+        Ok(((operator.connect)().await?, operator))
+    }
+}
+
+/// The audit records of the account that the console shows.
+pub struct AccountTrail<'a>(pub &'a Backend);
+
+/// The whole audit trail, for an operator.
+pub struct ClusterTrail<'a>(pub &'a Backend);
+
+impl Transport for AccountTrail<'_> {
+    async fn send(&mut self, request: &Request) -> Result<Value> {
+        if let Some(account) = &self.0.account {
+            let target = format!("{TARGET_PREFIX}{SEARCH_OPERATION}");
+            return account
+                .call("cloudtrail", &target, &serde_json::to_value(request)?, None)
+                .await;
+        }
+        let mut request = request.clone();
+        if let Request::Search(search) = &mut request {
+            search.filter.account =
+                self.0.operator.as_ref().map(|operator| operator.account.clone());
+        }
+        ClusterTrail(self.0).send(&request).await
+    }
+}
+
+impl Transport for ClusterTrail<'_> {
+    async fn send(&mut self, request: &Request) -> Result<Value> {
+        let (mut admin, operator) = self.0.admin().await?;
+        let request = proto::AuditRequest {
+            region: operator.region.clone(),
+            json: serde_json::to_vec(request)?,
+        };
+        Ok(serde_json::from_slice(&admin.read_audit(request).await?.json)?)
+    }
+}

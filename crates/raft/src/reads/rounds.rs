@@ -1,0 +1,471 @@
+//! Batches concurrent barrier requests. Each round confirms the leader's read index once.
+//!
+//! ```text
+//! request ─► waits for the next round ─► round: one confirmation ─► the same result for all
+//! ```
+//!
+//! A request joins only a round that starts after it arrived. One round serves all waiting
+//! requests, so the cost of a confirmation does not grow with the load. On a busy node, a round also
+//! [waits briefly](crate::reads::round_pacing) for more requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::requests::Unavailable;
+use crate::traits::Clock;
+
+/// The delay between two attempts while there is no leader.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// How long one attempt may take, besides `Round::network_time`.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long one attempt may take after there has been no leader for `RoundRunner::leader_wait`.
+const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(60);
+
+type ResultSender<P> = oneshot::Sender<Result<P, Unavailable>>;
+
+/// The queue of requests that wait for the next round.
+pub(crate) struct RoundQueue<P> {
+    state: Mutex<QueueState<P>>,
+    /// Is notified when the queue reaches its `wanted_len`.
+    waiters_arrived: Notify,
+    last_success_started_at: Mutex<Option<Instant>>,
+}
+
+struct QueueState<P> {
+    waiters: Vec<Waiter<P>>,
+    /// The number of waiters for which the runner is woken.
+    wanted_len: usize,
+    is_closed: bool,
+}
+
+struct Waiter<P> {
+    deadline: Instant,
+    result_tx: ResultSender<P>,
+}
+
+impl<P> RoundQueue<P> {
+    pub(crate) fn new() -> Self {
+        Self {
+            state: Mutex::new(QueueState { waiters: Vec::new(), wanted_len: 1, is_closed: false }),
+            waiters_arrived: Notify::new(),
+            last_success_started_at: Mutex::new(None),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, QueueState<P>> {
+        self.state.lock()
+    }
+
+    /// Waits for a round that starts after this call, and returns its read index or View.
+    pub(crate) async fn wait_for_round(&self, deadline: Instant) -> Result<P, Unavailable> {
+        let (result_tx, answered) = oneshot::channel();
+        let has_wanted_len = {
+            let mut state = self.lock();
+            if state.is_closed {
+                return Err(Unavailable::Stopped);
+            }
+            state.waiters.push(Waiter { deadline, result_tx });
+            state.waiters.len() == state.wanted_len
+        };
+        if has_wanted_len {
+            self.waiters_arrived.notify_one();
+        }
+        match timeout_at(deadline, answered).await {
+            Ok(Ok(result)) => result,
+            // The sender was dropped. Before the deadline, that means that the node is stopping.
+            // After it, the runner discarded this expired waiter just before the timeout fired.
+            Ok(Err(_)) if Instant::now() < deadline => Err(Unavailable::Stopped),
+            Ok(Err(_)) | Err(_) => Err(Unavailable::Timeout),
+        }
+    }
+
+    /// Returns how long ago the last successful round began.
+    pub(crate) fn confirmation_age(&self, clock: &dyn Clock) -> Option<Duration> {
+        let began = *self.last_success_started_at.lock();
+        Some(clock.boottime().saturating_duration_since(began?))
+    }
+
+    /// Fails all current and future waiters.
+    pub(crate) fn close(&self) {
+        let mut state = self.lock();
+        state.is_closed = true;
+        state.waiters.clear();
+    }
+
+    fn take_waiters(&self) -> Vec<Waiter<P>> {
+        std::mem::take(&mut self.lock().waiters)
+    }
+
+    /// Waits until `count` requests are in the queue, but no longer than `limit`.
+    async fn gather(&self, count: usize, limit: Duration) {
+        self.lock().wanted_len = count;
+        let filled = async {
+            while self.len() < count {
+                self.waiters_arrived.notified().await;
+            }
+        };
+        let _ = timeout(limit, filled).await;
+        self.lock().wanted_len = 1;
+    }
+
+    fn len(&self) -> usize {
+        self.lock().waiters.len()
+    }
+
+    fn record_confirmed(&self, began: Instant) {
+        *self.last_success_started_at.lock() = Some(began);
+    }
+}
+
+/// The work of one round: confirming the read index with the leader or with a quorum.
+#[async_trait::async_trait]
+pub(crate) trait Round: Send + Sync + 'static {
+    /// The result that a round returns to all its waiters.
+    type Output: Clone + Send + 'static;
+
+    /// Returns a read index or View that includes everything acknowledged before this call. The
+    /// leader or quorum must reply by `attempt`. This node must apply the index by `latest`.
+    async fn confirm(&self, attempt: Instant, latest: Instant)
+    -> Result<Self::Output, Unavailable>;
+
+    /// Returns how long the messages of one attempt may be under way.
+    fn network_time(&self) -> Duration;
+
+    /// Returns how much longer than `RoundRunner::leader_wait` requests wait for a leader at present.
+    fn extra_leader_wait(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns how long the next round may wait until so many requests are there.
+    fn wait_for(&self, _requests: usize) -> Option<Duration> {
+        None
+    }
+
+    /// Waits until the leader may have changed, and returns whether a leader is known. Returns
+    /// `None` if the node has stopped.
+    async fn leader_changed(&mut self) -> Option<bool>;
+}
+
+/// Runs one round after the other.
+pub(crate) struct RoundRunner<C: Round> {
+    queue: Arc<RoundQueue<C::Output>>,
+    round: C,
+    clock: Arc<dyn Clock>,
+    /// How long requests wait for a leader. Once there has been none for this long, they fail fast.
+    leader_wait: Duration,
+    leaderless_since: Option<Instant>,
+    leader_known: bool,
+}
+
+impl<C: Round> RoundRunner<C> {
+    pub(crate) fn new(
+        queue: Arc<RoundQueue<C::Output>>,
+        round: C,
+        clock: Arc<dyn Clock>,
+        leader_wait: Duration,
+    ) -> Self {
+        Self { queue, round, clock, leader_wait, leaderless_since: None, leader_known: false }
+    }
+
+    pub(crate) async fn run(mut self) {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.queue.waiters_arrived.notified() => self.run_rounds().await,
+                leader = self.round.leader_changed() => match leader {
+                    Some(known) => self.on_leader_change(known),
+                    None => return self.queue.close(),
+                }
+            }
+        }
+    }
+
+    /// Runs rounds until no request is waiting.
+    async fn run_rounds(&mut self) {
+        let mut joined: Vec<Waiter<C::Output>> = Vec::new();
+        loop {
+            // Let the requests that are ready join: a round costs more than a request.
+            tokio::task::yield_now().await;
+            // All these waiters arrived before the next round starts.
+            joined.extend(self.queue.take_waiters());
+            let (now, began) = (self.clock.monotonic(), self.clock.boottime());
+            joined.retain(|waiter| waiter.deadline > now && !waiter.result_tx.is_closed());
+            let Some(latest) = joined.iter().map(|waiter| waiter.deadline).max() else { return };
+            metrics::counter!("keystead_raft_barrier_rounds_total").increment(1);
+            let limit =
+                if self.leader_wait_expired() { SHORT_ATTEMPT_TIMEOUT } else { ATTEMPT_TIMEOUT };
+            let attempt = latest.min(now + limit + self.round.network_time());
+            let result = self.round.confirm(attempt, latest).await;
+            match &result {
+                Ok(_) => {
+                    self.update_leader_wait(true);
+                    self.queue.record_confirmed(began);
+                }
+                Err(Unavailable::NoLeader) => self.update_leader_wait(false),
+                Err(_) => {}
+            }
+            if matches!(result, Err(Unavailable::NoLeader)) && !self.leader_wait_expired() {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            let requests = joined.len() + self.queue.len();
+            for waiter in joined.drain(..) {
+                // Sending fails only if the request has timed out or was cancelled.
+                let _ = waiter.result_tx.send(result.clone());
+            }
+            // The clients that are being answered will most likely call again.
+            if let Some(limit) = self.round.wait_for(requests).filter(|_| result.is_ok()) {
+                self.queue.gather(requests, limit).await;
+            }
+        }
+    }
+
+    /// Records whether a leader is known. Only a change from unknown to known resets the wait for a
+    /// leader. A leader that was known before may have lost its quorum, which only a round reveals.
+    fn on_leader_change(&mut self, known: bool) {
+        if !known || !self.leader_known {
+            self.update_leader_wait(known);
+        }
+        self.leader_known = known;
+    }
+
+    fn update_leader_wait(&mut self, known: bool) {
+        if known {
+            self.leaderless_since = None;
+        } else {
+            self.leaderless_since.get_or_insert_with(|| self.clock.monotonic());
+        }
+    }
+
+    fn leader_wait_expired(&self) -> bool {
+        let now = self.clock.monotonic();
+        self.leaderless_since.is_some_and(|since| {
+            now.saturating_duration_since(since)
+                >= self.leader_wait + self.round.extra_leader_wait()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use keystead_types::UnixMillis;
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::traits::SystemClock;
+
+    const LEADER_WAIT: Duration = Duration::from_millis(500);
+    /// After a round of so many requests, the next one may wait.
+    const BUSY_REQUESTS: usize = 8;
+    const BUSY_WAIT: Duration = Duration::from_millis(2);
+
+    type RoundResult = Result<u64, Unavailable>;
+
+    /// A `Round` whose results the test supplies one by one.
+    struct ScriptedRound {
+        started_tx: mpsc::UnboundedSender<oneshot::Sender<RoundResult>>,
+        leader_changes: mpsc::UnboundedReceiver<bool>,
+    }
+
+    #[async_trait::async_trait]
+    impl Round for ScriptedRound {
+        type Output = u64;
+
+        async fn confirm(&self, _attempt: Instant, _latest: Instant) -> RoundResult {
+            let (end, ended) = oneshot::channel();
+            self.started_tx.send(end).unwrap();
+            ended.await.unwrap()
+        }
+
+        fn network_time(&self) -> Duration {
+            Duration::ZERO
+        }
+
+        fn wait_for(&self, requests: usize) -> Option<Duration> {
+            (requests == BUSY_REQUESTS).then_some(BUSY_WAIT)
+        }
+
+        async fn leader_changed(&mut self) -> Option<bool> {
+            match self.leader_changes.recv().await {
+                Some(known) => Some(known),
+                None => std::future::pending().await,
+            }
+        }
+    }
+
+    type Fixture = (Arc<RoundQueue<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<RoundResult>>);
+
+    fn start() -> Fixture {
+        start_with_leader_changes(mpsc::unbounded_channel().1)
+    }
+
+    fn start_with_leader_changes(leader: mpsc::UnboundedReceiver<bool>) -> Fixture {
+        let barrier = Arc::new(RoundQueue::new());
+        let (started_tx, rounds) = mpsc::unbounded_channel();
+        let clock = Arc::new(SystemClock);
+        let script = ScriptedRound { started_tx, leader_changes: leader };
+        tokio::spawn(RoundRunner::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
+        (barrier, rounds)
+    }
+
+    fn wait_for_round(barrier: &Arc<RoundQueue<u64>>) -> tokio::task::JoinHandle<RoundResult> {
+        let barrier = Arc::clone(barrier);
+        tokio::spawn(async move {
+            barrier.wait_for_round(Instant::now() + Duration::from_secs(60)).await
+        })
+    }
+
+    async fn settle() {
+        for _ in 0..50 {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// A clock for which the test sets how many seconds the machine has been suspended.
+    #[derive(Debug, Default)]
+    struct SuspendedClock(AtomicU64);
+
+    impl Clock for SuspendedClock {
+        fn unix_millis(&self) -> UnixMillis {
+            SystemClock.unix_millis()
+        }
+
+        fn time_suspended(&self) -> Duration {
+            Duration::from_secs(self.0.load(Ordering::Relaxed))
+        }
+    }
+
+    #[test]
+    fn confirmation_age_includes_suspended_time() {
+        let (queue, laptop) = (RoundQueue::<u64>::new(), SuspendedClock::default());
+        assert_eq!(queue.confirmation_age(&laptop), None);
+        queue.record_confirmed(laptop.boottime());
+        assert!(queue.confirmation_age(&laptop).unwrap() < Duration::from_secs(60));
+        laptop.0.store(60, Ordering::Relaxed);
+        assert!(queue.confirmation_age(&laptop).unwrap() >= Duration::from_secs(60));
+    }
+
+    #[tokio::test]
+    async fn late_requests_wait_for_the_next_round() {
+        let (barrier, mut rounds) = start();
+        let first = wait_for_round(&barrier);
+        let end_first = rounds.recv().await.unwrap();
+        let late: VecDeque<_> = (0..10).map(|_| wait_for_round(&barrier)).collect();
+        settle().await;
+        end_first.send(Ok(1)).unwrap();
+        assert_eq!(first.await.unwrap().unwrap(), 1);
+        settle().await;
+        assert!(late.iter().all(|request| !request.is_finished()));
+        // One more round serves all requests that arrived during the first.
+        let end_second = rounds.recv().await.unwrap();
+        end_second.send(Ok(2)).unwrap();
+        for request in late {
+            assert_eq!(request.await.unwrap().unwrap(), 2);
+        }
+        assert!(rounds.try_recv().is_err());
+    }
+
+    async fn run_busy_round((barrier, rounds): &mut Fixture) {
+        let requests = Vec::from_iter((0..BUSY_REQUESTS).map(|_| wait_for_round(barrier)));
+        rounds.recv().await.unwrap().send(Ok(1)).unwrap();
+        for request in requests {
+            request.await.unwrap().unwrap();
+        }
+    }
+
+    /// Returns how long one more request waits for the start of its round.
+    async fn delay_of_next_round((barrier, rounds): &mut Fixture) -> Duration {
+        let (began, request) = (Instant::now(), wait_for_round(barrier));
+        rounds.recv().await.unwrap().send(Ok(2)).unwrap();
+        assert_eq!(request.await.unwrap().unwrap(), 2);
+        began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_busy_round_the_next_waits_until_as_many_requests_are_back() {
+        let mut fixture = start();
+        run_busy_round(&mut fixture).await;
+        let (barrier, rounds) = &mut fixture;
+        let began = Instant::now();
+        let mut requests = Vec::from_iter((1..BUSY_REQUESTS).map(|_| wait_for_round(barrier)));
+        settle().await;
+        assert!(rounds.try_recv().is_err());
+        requests.push(wait_for_round(barrier));
+        rounds.recv().await.unwrap().send(Ok(2)).unwrap();
+        for request in requests {
+            assert_eq!(request.await.unwrap().unwrap(), 2);
+        }
+        assert_eq!(began.elapsed(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_for_requests_that_do_not_come_is_short_and_happens_once() {
+        let mut fixture = start();
+        run_busy_round(&mut fixture).await;
+        assert_eq!(delay_of_next_round(&mut fixture).await, BUSY_WAIT);
+        assert_eq!(delay_of_next_round(&mut fixture).await, Duration::ZERO);
+    }
+
+    #[tokio::test]
+    async fn requests_fail_after_the_leader_wait_expires() {
+        let (barrier, mut rounds) = start();
+        let patient = wait_for_round(&barrier);
+        rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
+        rounds.recv().await.unwrap().send(Ok(1)).unwrap();
+        assert!(patient.await.unwrap().is_ok());
+
+        let request = wait_for_round(&barrier);
+        let began = Instant::now();
+        while !request.is_finished() {
+            tokio::select! {
+                biased;
+                round = rounds.recv() => {
+                    round.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
+                }
+                () = tokio::time::sleep(Duration::from_millis(50)) => {}
+            }
+        }
+        assert_eq!(request.await.unwrap().unwrap_err(), Unavailable::NoLeader);
+        assert!(began.elapsed() > LEADER_WAIT / 2);
+        // From now on, requests fail without waiting.
+        let (next, began) = (wait_for_round(&barrier), Instant::now());
+        rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
+        assert_eq!(next.await.unwrap().unwrap_err(), Unavailable::NoLeader);
+        assert!(began.elapsed() < RETRY_DELAY);
+    }
+
+    #[tokio::test]
+    async fn only_a_newly_known_leader_resets_the_leader_wait() {
+        let (changes, leader) = mpsc::unbounded_channel();
+        let (barrier, mut rounds) = start_with_leader_changes(leader);
+        changes.send(false).unwrap();
+        settle().await;
+        tokio::time::sleep(LEADER_WAIT).await;
+        changes.send(true).unwrap();
+        settle().await;
+        // The wait expired while no request was queued. The new leader resets it for this request.
+        let patient = wait_for_round(&barrier);
+        rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
+        rounds.recv().await.unwrap().send(Ok(1)).unwrap();
+        assert!(patient.await.unwrap().is_ok());
+
+        // Reporting the same leader again says nothing about its quorum, so the wait is not reset.
+        changes.send(true).unwrap();
+        let request = wait_for_round(&barrier);
+        tokio::spawn(async move {
+            while let Some(round) = rounds.recv().await {
+                changes.send(true).unwrap();
+                let _ = round.send(Err(Unavailable::NoLeader));
+            }
+        });
+        let ended = timeout(LEADER_WAIT * 4, request).await;
+        assert_eq!(ended.unwrap().unwrap().unwrap_err(), Unavailable::NoLeader);
+    }
+}

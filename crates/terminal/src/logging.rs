@@ -1,0 +1,74 @@
+//! Logging to standard error, filtered by `KEYSTEAD_LOG`.
+
+use std::io::{self, IsTerminal, Write};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
+use tracing_subscriber::EnvFilter;
+
+use crate::output::escape_log;
+
+/// Hides the errors that openraft logs about its stopped core while a node shuts down, and about a
+/// change of the membership that must wait for another one. The callers of both report them.
+/// rustls warns of each handshake whose server name is an IP address, so strangers could fill the log.
+const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::raft::api=error,\
+    openraft::raft::api::management=off,openraft::raft_state=error,rustls::msgs=error";
+
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
+static WRITER_GUARD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
+
+/// Standard error, with secrets redacted and controls escaped. Each write must be a whole message.
+struct LogWriter {
+    has_colours: bool,
+}
+
+impl Write for LogWriter {
+    fn write(&mut self, message: &[u8]) -> io::Result<usize> {
+        let redacted = keystead_redact::redact_text(&String::from_utf8_lossy(message));
+        io::stderr().write_all(escape_log(&redacted, self.has_colours).as_bytes())?;
+        Ok(message.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+/// Installs the subscriber. `json` selects the machine-readable format.
+pub fn install(json: bool) {
+    let filter =
+        EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+    let has_colours = io::stderr().is_terminal();
+    // Drop lines if standard error is not being read, so that logging never blocks a node.
+    let (writer, guard) = NonBlocking::new(LogWriter { has_colours });
+    *WRITER_GUARD.lock() = Some(guard);
+    let builder = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_ansi(has_colours)
+        .with_writer(writer);
+    // Installation fails only if a subscriber exists, which then stays in place.
+    let _ = if json { builder.json().try_init() } else { builder.try_init() };
+}
+
+/// Shows a warning in the log if this process has one, and otherwise as a line of text.
+pub fn show_warning(text: &str) {
+    match WRITER_GUARD.lock().is_some() {
+        true => tracing::warn!(reason = text, "a setting of the AWS client is not used"),
+        false => crate::prompt::warn([text]),
+    }
+}
+
+/// Writes the buffered log lines. They are lost if nothing reads standard error.
+pub fn flush() {
+    let Some(guard) = WRITER_GUARD.lock().take() else { return };
+    // A guard that times out says so on standard output, which may be the same unread pipe.
+    let (done, flushed) = mpsc::channel::<()>();
+    if thread::Builder::new().spawn(move || drop((guard, done))).is_ok() {
+        let _ = flushed.recv_timeout(FLUSH_TIMEOUT);
+    }
+}
