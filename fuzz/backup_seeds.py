@@ -1,6 +1,6 @@
 """Seeds for backups: those of the released versions, decrypted and cut into small valid ones.
 
-docs/internals/cryptography.md has the formats.
+docs/guarantees/cryptography.md has the formats.
 """
 
 import hashlib
