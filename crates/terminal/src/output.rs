@@ -6,7 +6,7 @@
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::ValueEnum;
 use keystead_audit_client::csv;
 use keystead_audit_store::escape_invisible;
@@ -50,10 +50,87 @@ pub fn finish_result() -> Result<()> {
     if HAS_PRINTED_JSON.load(Ordering::Relaxed) { Ok(()) } else { print_json_result(&json!({})) }
 }
 
+/// The result of a command that shows secrets at several times, and can fail in between.
+///
+/// Each part is written at once, so that no secret waits in memory. After `--json`, the parts form
+/// one object. Its last member `IsDone` is false if this value is dropped before [`Self::finish`].
+#[derive(Default)]
+pub struct ResultInParts {
+    is_open: bool,
+    /// The number of items in the array that is being written.
+    list_length: Option<usize>,
+}
+
+impl ResultInParts {
+    /// Prints the members of the object `json` after `--json`, and otherwise `text`.
+    pub fn add(&mut self, text: &str, json: &Value) -> Result<()> {
+        if wants_json() { self.add_json(json) } else { print_line(text) }
+    }
+
+    /// Prints the members of the object `json` after `--json`, and otherwise nothing.
+    pub fn add_json(&mut self, json: &Value) -> Result<()> {
+        for (name, value) in json.as_object().into_iter().flatten() {
+            let value = serde_json::to_string_pretty(value)?.replace('\n', "\n  ");
+            self.write_member(name, &format!("{value},"))?;
+        }
+        Ok(())
+    }
+
+    /// Begins an array, to which [`Self::add_item`] adds.
+    pub fn begin_list(&mut self, name: &str) -> Result<()> {
+        self.write_member(name, "[")?;
+        self.list_length = Some(0);
+        Ok(())
+    }
+
+    /// Prints `json` as an item of the array after `--json`, and otherwise `text`.
+    pub fn add_item(&mut self, text: &str, json: &Value) -> Result<()> {
+        if !wants_json() {
+            return print_line(text);
+        }
+        let length = self.list_length.as_mut().context("the result has no list")?;
+        let separator = if *length == 0 { ' ' } else { ',' };
+        *length += 1;
+        write_to_stdout(&format!("   {separator}{json}"))
+    }
+
+    pub fn finish(mut self) -> Result<()> {
+        self.close(true)
+    }
+
+    fn close(&mut self, is_done: bool) -> Result<()> {
+        let written = self.write_member("IsDone", &format!("{is_done}\n}}"));
+        self.is_open = false;
+        written
+    }
+
+    fn write_member(&mut self, name: &str, value: &str) -> Result<()> {
+        if !wants_json() {
+            return Ok(());
+        }
+        HAS_PRINTED_JSON.store(true, Ordering::Relaxed);
+        let start = if std::mem::replace(&mut self.is_open, true) { "" } else { "{\n" };
+        let end_of_list = if self.list_length.take().is_some() { "  ],\n" } else { "" };
+        write_to_stdout(&format!("{start}{end_of_list}  {}: {value}", json!(name)))
+    }
+}
+
+impl Drop for ResultInParts {
+    fn drop(&mut self) {
+        if self.is_open {
+            // The command is already failing, and reports its own error.
+            let _ = self.close(false);
+        }
+    }
+}
+
+fn write_to_stdout(text: &str) -> Result<()> {
+    Ok(writeln!(std::io::stdout(), "{}", escape_lines(text))?)
+}
+
 fn print_json(value: &Value) -> Result<()> {
     HAS_PRINTED_JSON.store(true, Ordering::Relaxed);
-    writeln!(std::io::stdout(), "{}", escape_lines(&serde_json::to_string_pretty(value)?))?;
-    Ok(())
+    write_to_stdout(&serde_json::to_string_pretty(value)?)
 }
 
 /// Prints text that may have several lines. If it is JSON, its values stay the same.
@@ -61,8 +138,7 @@ pub fn print_line(text: &str) -> Result<()> {
     if wants_json() {
         return Ok(write_to_stderr(&format!("{text}\n"))?);
     }
-    writeln!(std::io::stdout(), "{}", escape_lines(text))?;
-    Ok(())
+    write_to_stdout(text)
 }
 
 /// Prints text as one line: its line breaks are escaped too.

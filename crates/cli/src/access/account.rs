@@ -5,14 +5,17 @@ use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_region::accounts::{NewAccount, lost_root_key_advice};
-use keystead_terminal::output::{self, print_line};
+use keystead_terminal::output::{self, print_json_result, print_line, print_result};
 use keystead_terminal::profile_conflict;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::{AccountId, UnixMillis};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::access::revocation_notice;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
+
+/// The member of a JSON result that lists the access keys of the accounts that a file has created.
+pub const ROOT_ACCESS_KEYS: &str = "RootAccessKeys";
 
 /// `keystead account`
 #[derive(Subcommand)]
@@ -68,6 +71,13 @@ impl RevokeSessionsArguments {
         let answer = self.node.connect().await?.api().revoke_sessions(request).await;
         let proto::RevokeSessionsResponse { reached, still_working } = answer.into_message()?;
         revocation_notice::after_sessions(&still_working);
+        let (revoked, valid) = if chained { (&*reached, &[][..]) } else { (&[][..], &*reached) };
+        print_json_result(&json!({
+            "AccountId": self.account.to_string(),
+            "RevokedChainedRoles": revoked,
+            "ValidChainedRoles": valid,
+            "StillWorking": still_working,
+        }))?;
         if reached.is_empty() {
             return Ok(());
         }
@@ -86,8 +96,14 @@ impl AccountArguments {
         let (region, account) = (String::new(), self.account.to_string());
         let request = proto::SetAccountSuspendedRequest { region, account, suspended };
         self.node.connect().await?.api().set_account_suspended(request).await.into_message()?;
-        Ok(())
+        let account = self.account.to_string();
+        print_json_result(&json!({ "AccountId": account, "Status": format_status(suspended) }))
     }
+}
+
+/// Names the state of an account or a service.
+pub fn format_status(is_suspended: bool) -> &'static str {
+    if is_suspended { "suspended" } else { "active" }
 }
 
 pub async fn run(command: AccountCommand) -> Result<()> {
@@ -107,7 +123,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
             let found = node.connect().await?.api().list_accounts(request).await.into_message()?;
             let rows = found.accounts.into_iter().map(|found| {
                 let created = UnixMillis(found.created_ms).to_string();
-                let status = if found.suspended { "suspended" } else { "active" };
+                let status = format_status(found.suspended);
                 json!({ "AccountId": found.id, "Status": status, "Created": created })
             });
             let columns = ["AccountId", "Status", "Created"];
@@ -124,11 +140,22 @@ pub fn print_root_access_keys(accounts: &[NewAccount]) -> Result<()> {
     Ok(())
 }
 
-/// Prints the access key of a new account's root user, as shell `export` commands.
+/// Prints the access key of a new account's root user, as the whole result of a command.
 pub fn print_root_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
+    let (text, json) = announce_root_access_key(account, id, secret);
+    print_result(&text, &json)
+}
+
+/// Says that a root access key follows. Returns it as shell `export` commands, and as JSON.
+pub fn announce_root_access_key(account: AccountId, id: &str, secret: &str) -> (String, Value) {
     profile_conflict::warn_of_overridden_access_key();
     // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));
-    print_line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;
-    print_line(&format!("export AWS_SECRET_ACCESS_KEY='{secret}'"))
+    let json =
+        json!({ "AccountId": account.to_string(), "AccessKeyId": id, "SecretAccessKey": secret });
+    (format_exports(id, secret), json)
+}
+
+pub fn format_exports(id: &str, secret: &str) -> String {
+    format!("export AWS_ACCESS_KEY_ID='{id}'\nexport AWS_SECRET_ACCESS_KEY='{secret}'")
 }

@@ -11,10 +11,11 @@ use keystead_admin_api::proto::{
     StepKind,
 };
 use keystead_config::declared;
-use keystead_terminal::output::{print_escaped, print_line};
+use keystead_terminal::output::{self, ResultInParts, print_escaped, print_line};
 use keystead_terminal::prompt::warn;
+use serde_json::{Value, json};
 
-use crate::access::account::print_root_access_key;
+use crate::access::account::{ROOT_ACCESS_KEYS, announce_root_access_key};
 use crate::arguments::NodeArguments;
 
 /// Arguments of `keystead access apply`.
@@ -57,7 +58,10 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
     loop {
         show_plan(&plan)?;
         if plan.steps.is_empty() || arguments.plan {
-            return Ok(());
+            let mut result = plan_to_json(&plan);
+            result[ROOT_ACCESS_KEYS] = json!([]);
+            result["IsDone"] = json!(!arguments.plan);
+            return output::print_json_result(&result);
         }
         match arguments.mass_deletion_count(&plan) {
             Some(deleted) if arguments.deletions == Some(deleted) => {}
@@ -132,6 +136,9 @@ impl ApplyArguments {
             Err(AdminClientError::StateChanged(_)) => return Ok(false),
             answer => answer.map_err(|error| error.of_change(UNKNOWN_STEP_ADVICE))?,
         };
+        let mut result = ResultInParts::default();
+        result.add_json(&plan_to_json(plan))?;
+        result.begin_list(ROOT_ACCESS_KEYS)?;
         let (mut taken, all) = (0, plan.steps.len());
         loop {
             let next = AdminClient::next_message(&mut steps).await;
@@ -140,7 +147,9 @@ impl ApplyArguments {
             let Some(step) = next else { break };
             if let (Some(key), Some(shown)) = (step.created, plan.steps.get(taken)) {
                 let account = shown.account.parse().context("the node named no account")?;
-                print_root_access_key(account, &key.access_key_id, &key.secret_access_key)?;
+                let (text, json) =
+                    announce_root_access_key(account, &key.access_key_id, &key.secret_access_key);
+                result.add_item(&text, &json)?;
             }
             taken += 1;
         }
@@ -149,6 +158,7 @@ impl ApplyArguments {
                 "the node stopped after {taken} of {all} steps; run the command again to continue"
             );
         }
+        result.finish()?;
         print_line(&format!("Done: {}.", format_step_count(taken)))?;
         Ok(true)
     }
@@ -156,6 +166,25 @@ impl ApplyArguments {
 
 fn format_step_count(steps: usize) -> String {
     if steps == 1 { "1 step".to_owned() } else { format!("{steps} steps") }
+}
+
+fn plan_to_json(plan: &PlanDeclaredResponse) -> Value {
+    let steps = plan.steps.iter().map(|step| {
+        json!({
+            "Action": match step.kind() {
+                StepKind::Create => "Create",
+                StepKind::Delete => "Delete",
+                StepKind::Change | StepKind::Unspecified => "Change",
+            },
+            "AccountId": step.account,
+            "Entity": step.entity,
+            "Part": (!step.what.is_empty()).then_some(&step.what),
+            "Operation": step.operation,
+            "Before": step.before,
+            "After": step.after,
+        })
+    });
+    json!({ "Steps": Vec::from_iter(steps), "Warnings": plan.warnings })
 }
 
 fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
@@ -219,8 +248,12 @@ async fn confirm_plan() -> Result<bool> {
 
 /// Prints a question and reads the answer from standard input.
 async fn prompt(question: String) -> Result<String> {
-    write!(std::io::stdout(), "{question}")?;
-    std::io::stdout().flush()?;
+    if output::wants_json() {
+        output::write_to_stderr(&question)?;
+    } else {
+        write!(std::io::stdout(), "{question}")?;
+        std::io::stdout().flush()?;
+    }
     let answer = tokio::task::spawn_blocking(|| {
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).map(|_| answer)

@@ -4,11 +4,12 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_terminal::output::{self, print_line};
+use keystead_terminal::output::{self, print_json_result, print_line, print_result};
 use keystead_terminal::profile_conflict;
 use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 
+use crate::access::account::{format_exports, format_status};
 use crate::access::revocation_notice;
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 
@@ -67,19 +68,21 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         }
         ServiceCommand::DeleteKey { service: at, access_key_id } => {
             let (region, service) = (at.region.region_name(), at.service.to_string());
+            let result = json!({ "Service": service, "AccessKeyId": access_key_id });
             let request = proto::DeleteServiceKeyRequest { region, service, access_key_id };
             at.region.connect().await?.api().delete_service_key(request).await.into_message()?;
             revocation_notice::after_service_key(&at.service);
-            Ok(())
+            print_json_result(&result)
         }
     }
 }
 
 async fn set_suspended(arguments: ServiceArguments, suspended: bool) -> Result<()> {
     let (region, service) = (arguments.region.region_name(), arguments.service.to_string());
+    let result = json!({ "Service": service, "Status": format_status(suspended) });
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
     arguments.region.connect().await?.api().set_service_suspended(request).await.into_message()?;
-    Ok(())
+    print_json_result(&result)
 }
 
 async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
@@ -89,7 +92,7 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
         json!({
             "Service": service.name,
             "AccountId": service.account,
-            "Status": if service.suspended { "suspended" } else { "active" },
+            "Status": format_status(service.suspended),
             "Created": UnixMillis(service.created_ms).to_string(),
             "AccessKeyIds": service.access_key_ids.join(" "),
         })
@@ -101,6 +104,10 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
 fn print_access_key(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {
     profile_conflict::warn_of_overridden_access_key();
     print_line(&format!("The access key of {service}, which is shown only once:"))?;
-    print_line(&format!("export AWS_ACCESS_KEY_ID='{}'", key.access_key_id))?;
-    print_line(&format!("export AWS_SECRET_ACCESS_KEY='{}'", key.secret_access_key))
+    let json = json!({
+        "Service": service.to_string(),
+        "AccessKeyId": key.access_key_id,
+        "SecretAccessKey": key.secret_access_key,
+    });
+    print_result(&format_exports(&key.access_key_id, &key.secret_access_key), &json)
 }

@@ -11,6 +11,7 @@ use keystead_aws_client::{Client, endpoints, json_string_field, sts};
 use keystead_crypto::bearer_token;
 use keystead_terminal::prompt::eprint_line;
 use keystead_terminal::{ProfileArguments, output, profile_conflict};
+use serde_json::json;
 
 /// The timeout for asking a node whether the token needs a proof.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,24 +50,24 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
             "a lasting token needs an access key, and not a session"
         );
         client.account().await.context("check the access key")?;
-        return output::print_line(&bearer_token::of_access_key(
-            &own.access_key_id,
-            &own.secret_access_key,
-        ));
+        let token = bearer_token::of_access_key(&own.access_key_id, &own.secret_access_key);
+        return print_token(&token, None);
     }
     if let Some(token) = &own.session_token {
         if arguments.duration != DEFAULT_SECONDS {
             eprint_line("warning: --duration is not used: the token lasts as long as your session");
         }
-        return print_token(token, &own.secret_access_key, cluster_wants_proof(&client).await);
+        let with_proof = cluster_wants_proof(&client).await;
+        return print_session_token(token, &own.secret_access_key, with_proof, None);
     }
     let seconds = arguments.duration.to_string();
     let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
     let new = sts::parse_credentials(client.endpoint(), &response)?;
-    print_token(
+    print_session_token(
         json_string_field(&new, "SessionToken"),
         json_string_field(&new, "SecretAccessKey"),
         wants_proof(&response),
+        new["Expiration"].as_str(),
     )
 }
 
@@ -90,11 +91,21 @@ fn wants_proof(response: &Response<Bytes>) -> bool {
     response.headers().contains_key(bearer_token::PROOF_EXPECTED_HEADER)
 }
 
-/// Prints the token. `with_proof` is false if the cluster has older nodes, which reject a proof.
-fn print_token(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
+/// `with_proof` is false if the cluster has older nodes, which reject a proof.
+fn print_session_token(
+    session_token: &str,
+    secret: &str,
+    with_proof: bool,
+    expiration: Option<&str>,
+) -> Result<()> {
     if with_proof {
-        return output::print_line(&bearer_token::of_session(session_token, secret));
+        return print_token(&bearer_token::of_session(session_token, secret), expiration);
     }
     eprint_line("warning: the token has no proof, because a node is older than version 0.3");
-    output::print_line(session_token)
+    print_token(session_token, expiration)
+}
+
+/// `expiration` is `None` if the token lasts as long as the caller's own credential.
+fn print_token(token: &str, expiration: Option<&str>) -> Result<()> {
+    output::print_result(token, &json!({ "Token": token, "Expiration": expiration }))
 }

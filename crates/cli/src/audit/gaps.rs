@@ -6,7 +6,7 @@ use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::AcknowledgeAuditGapRequest;
 use keystead_audit_api::{ListedGap, Request};
 use keystead_audit_client::{ask, gap_to_json};
-use keystead_terminal::output::{OutputFormat, print_escaped, print_object};
+use keystead_terminal::output::{OutputFormat, print_escaped, print_json_result, print_object};
 use keystead_terminal::prompt::eprint_line;
 use serde_json::json;
 
@@ -60,8 +60,12 @@ pub async fn list(GapsArguments { output, region }: GapsArguments) -> Result<()>
 
 pub async fn acknowledge(arguments: AcknowledgeArguments) -> Result<()> {
     let AcknowledgeArguments { gap_id, reason, region } = arguments;
-    let request = AcknowledgeAuditGapRequest { region: region.region_name(), gap_id, reason };
+    let request =
+        AcknowledgeAuditGapRequest { region: region.region_name(), gap_id: gap_id.clone(), reason };
     let response =
         region.connect().await?.api().acknowledge_audit_gap(request).await.into_message()?;
-    response.descriptions.iter().try_for_each(|gap| print_escaped(&format!("Acknowledged: {gap}")))
+    for gap in &response.descriptions {
+        print_escaped(&format!("Acknowledged: {gap}"))?;
+    }
+    print_json_result(&json!({ "Id": gap_id, "Acknowledged": response.descriptions }))
 }

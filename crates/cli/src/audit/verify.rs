@@ -288,12 +288,21 @@ pub async fn prove(region: &RegionArguments, event_id: &str) -> Result<()> {
     let proof: String =
         ask(&mut Source::operator(region).await?, &Request::Prove(id.to_string())).await?;
     proof.parse().iter().for_each(note_adoption);
-    proof.lines().try_for_each(print_escaped)
+    print_lines(proof.lines(), &json!({ "EventId": id.to_string(), "Proof": proof }))
+}
+
+/// Prints `json` after `--json`, and otherwise the lines.
+fn print_lines<'a>(mut lines: impl Iterator<Item = &'a str>, json: &Value) -> Result<()> {
+    if output::wants_json() {
+        return output::print_json_result(json);
+    }
+    lines.try_for_each(print_escaped)
 }
 
 pub async fn print_key(region: &RegionArguments) -> Result<()> {
     let status: Status = ask(&mut Source::operator(region).await?, &Request::Status).await?;
-    status.verifier_key.lines().try_for_each(print_escaped)
+    let keys = status.verifier_key.lines();
+    print_lines(keys.clone(), &json!({ "VerifierKeys": Vec::from_iter(keys) }))
 }
 
 pub async fn print_checkpoints(region: &RegionArguments, node: Option<String>) -> Result<()> {
@@ -311,5 +320,7 @@ pub async fn print_checkpoints(region: &RegionArguments, node: Option<String>) -
         node.as_ref().unwrap_or(id),
         member_names(&status)
     );
-    notes.iter().flat_map(|(_, note)| note.lines()).try_for_each(print_escaped)
+    let notes = Vec::from_iter(notes.into_iter().map(|(_, note)| note));
+    let json = json!({ "NodeId": id, "Checkpoints": notes });
+    print_lines(notes.iter().flat_map(|note| note.lines()), &json)
 }

@@ -18,7 +18,7 @@ use keystead_install::ConfigArguments;
 use keystead_lifecycle::backup::Backup;
 use keystead_server::reinterpreted_statements;
 use keystead_state::View;
-use keystead_terminal::output::{self, OutputFormat, print_line, print_section};
+use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_section};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::lower_hex;
 use serde_json::{Value, json};
@@ -140,6 +140,10 @@ async fn record_drill(region: &RegionArguments) -> Result<()> {
 
 async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()> {
     let is_stdout = path == Path::new("-");
+    ensure!(
+        !is_stdout || !output::wants_json(),
+        "standard output cannot hold both the backup and JSON; name a file, or omit --json"
+    );
     if is_stdout && io::stdout().is_terminal() {
         bail!(
             "a terminal would alter the backup; redirect the output, and use no `kubectl exec -t`"
@@ -161,7 +165,14 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
         write_file(parts, path).await.with_context(|| format!("write {}", path.display()))?;
     let about = open_backup(path)?.info().clone();
     let (index, clock) = (about.index, about.clock);
-    print_line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))
+    print_line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))?;
+    print_json_result(&json!({
+        "File": path.display().to_string(),
+        "Bytes": bytes,
+        "ClusterId": about.cluster.to_string(),
+        "Index": index,
+        "Time": clock.to_string(),
+    }))
 }
 
 async fn write_file(parts: ResponseStream<proto::BackupPart>, path: &Path) -> Result<u64> {

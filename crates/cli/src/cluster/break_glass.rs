@@ -6,9 +6,10 @@ use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_install::SecretArguments;
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::AccountId;
+use serde_json::json;
 
 use crate::access::account::print_root_access_key;
 use crate::arguments::RegionArguments;
@@ -76,9 +77,12 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
         request.may_delete = Some(answer.must_delete);
     };
     match command {
-        BreakGlassCommand::KeyPolicy { locked, .. } => print_line(&format!(
-            "{locked} has the default key policy again, which gives control to its account."
-        )),
+        BreakGlassCommand::KeyPolicy { locked, .. } => print_result(
+            &format!(
+                "{locked} has the default key policy again, which gives control to its account."
+            ),
+            &json!({ "KeyId": locked }),
+        ),
         BreakGlassCommand::AccountRoot { account, .. } => {
             print_root_access_key(account, &done.access_key_id, &done.secret_access_key)
         }

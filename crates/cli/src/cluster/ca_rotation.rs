@@ -15,8 +15,16 @@ const SLOW_MEMBER_THRESHOLD: Duration = Duration::from_secs(5);
 const ADVICE: &str = "When the cluster serves again, run `keystead cluster rotate-authority`, and give \
                       connected Regions a new card.";
 
+/// The member of a JSON result that names the Regions which need a new card of this one.
+pub const PEERS_TO_UPDATE: &str = "PeersToUpdate";
+
 /// Waits until the members trust only their new CA. With `begin`, starts its replacement first.
-pub async fn await_new_ca(client: &mut AdminClient, region: String, mut begin: bool) -> Result<()> {
+/// Returns the connected Regions, which still trust the old one.
+pub async fn await_new_ca(
+    client: &mut AdminClient,
+    region: String,
+    mut begin: bool,
+) -> Result<Vec<String>> {
     let (mut waiting, mut reported) = ((Instant::now(), Vec::new()), false);
     loop {
         let request = proto::RotateAuthorityRequest { region: region.clone(), begin };
@@ -36,7 +44,7 @@ pub async fn await_new_ca(client: &mut AdminClient, region: String, mut begin: b
                     status.peers.join(", ")
                 ))?;
             }
-            return Ok(());
+            return Ok(status.peers);
         }
         if status.waiting_for != waiting.1 {
             (waiting, reported) = ((Instant::now(), status.waiting_for), false);

@@ -13,8 +13,9 @@ use keystead_install::packaged_service::ServiceUser;
 use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_node::setup::{load_kmip_tls, load_operator_tls, load_tls, read_join_credential};
 use keystead_oidc::{IssuerConfig, Issuers};
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::{eprint_line, warn};
+use serde_json::json;
 
 /// `keystead config`
 #[derive(Subcommand)]
@@ -50,8 +51,9 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     config.otlp.check_files()?;
     config.external.key_store_backends(&config.region)?;
     config.external.load_attestation_cas()?;
-    warn(config.warnings());
-    print_line(&format!("{} is valid", arguments.path().display()))
+    let (path, warnings) = (arguments.path().display().to_string(), config.warnings());
+    warn(&warnings);
+    print_result(&format!("{path} is valid"), &json!({ "File": path, "Warnings": warnings }))
 }
 
 /// If run as root, re-executes this command as the owner of the data directory, or else of a seal

@@ -9,8 +9,9 @@ use keystead_lifecycle::cluster::{CreationProgress, EARLIER_CLUSTER_ADVICE, requ
 use keystead_node::earlier_cluster::{Failure, search_before_init};
 use keystead_node::setup::read_join_credential;
 use keystead_raft::peer::join::Creation;
-use keystead_terminal::output::{escape_controls, print_escaped};
+use keystead_terminal::output::{escape_controls, print_escaped, print_json_result};
 use keystead_terminal::prompt::eprint_line;
+use serde_json::json;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -30,13 +31,13 @@ pub async fn run(arguments: &ConfigArguments, ignore_earlier_cluster: bool) -> R
     };
     loop {
         match request_creation(&cluster.seeds, &secret, creation).await? {
-            CreationProgress::Member(name) if shown.is_none() => {
-                return print_escaped(&format!(
-                    "{name} is in a cluster already; nothing was changed."
-                ));
-            }
             CreationProgress::Member(name) => {
-                return print_escaped(&format!("The cluster exists, and {name} is a member."));
+                let existed = shown.is_none();
+                print_escaped(&match existed {
+                    true => format!("{name} is in a cluster already; nothing was changed."),
+                    false => format!("The cluster exists, and {name} is a member."),
+                })?;
+                return print_json_result(&json!({ "Member": name, "Existed": existed }));
             }
             // While nodes are missing, one of them may be a member that the others will join.
             CreationProgress::NewNodes { names, earlier_cluster: Some(found) }

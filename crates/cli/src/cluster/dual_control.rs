@@ -5,13 +5,15 @@ use clap::Subcommand;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::{self, DualControlStatusResponse, WaitingRequest};
 use keystead_install::SecretArguments;
-use keystead_terminal::output::{self, OutputFormat, print_escaped, print_line};
+use keystead_terminal::output::{
+    self, OutputFormat, print_escaped, print_json_result, print_line, print_result,
+};
 use keystead_terminal::prompt::{ask_secret, warn};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::cluster::ca_rotation::await_new_ca;
+use crate::cluster::ca_rotation::{PEERS_TO_UPDATE, await_new_ca};
 
 const CHECK_ADVICE: &str = "Run `keystead dual-control status`";
 
@@ -51,10 +53,11 @@ pub async fn run(command: DualControlCommand) -> Result<()> {
         DualControlCommand::Off(region) => turn(&region, false).await,
         DualControlCommand::Approve { region, secrets, id } => approve(&region, &secrets, id).await,
         DualControlCommand::Cancel { region, id } => {
+            let result = json!({ "Id": id });
             let request = proto::CancelApprovalRequest { region: region.region_name(), id };
             let answer = region.connect().await?.operators().cancel_approval(request).await;
             answer.into_message().map_err(|error| error.of_change(CHECK_ADVICE))?;
-            print_line("The request is cancelled.")
+            print_result("The request is cancelled.", &result)
         }
     }
 }
@@ -102,17 +105,25 @@ async fn turn(region: &RegionArguments, on: bool) -> Result<()> {
     let request = proto::SetDualControlRequest { region: region.region_name(), on };
     let mut client = region.connect().await?;
     let was_on = status(&mut client, region).await?.since_ms.is_some();
-    let answer = client.operators().set_dual_control(request).await;
-    let answer = answer.into_message().map_err(|error| error.of_change(CHECK_ADVICE))?;
+    let answer = client.operators().set_dual_control(request).await.into_message();
+    if let Err(AdminClientError::Refused(why)) = &answer
+        && output::wants_json()
+        && let Ok(now) = status(&mut client, region).await
+        && let Some(waiting) = now.requests.iter().find(|request| why.contains(&request.id))
+    {
+        print_json_result(&json!({ "On": was_on, "Request": request_to_json(waiting) }))?;
+    }
+    let answer = answer.map_err(|error| error.of_change(CHECK_ADVICE))?;
     if !on {
-        return print_line("Dual control is off.");
+        return print_result("Dual control is off.", &json!({ "On": false }));
     }
     print_line("Dual control is on.")?;
-    if !was_on {
-        await_new_ca(&mut client, region.region_name(), false).await?;
-    }
+    let peers = match was_on {
+        true => Vec::new(),
+        false => await_new_ca(&mut client, region.region_name(), false).await?,
+    };
     warn(status(&mut client, region).await.map_or(answer.warnings, |now| now.warnings));
-    Ok(())
+    print_json_result(&json!({ "On": true, PEERS_TO_UPDATE: peers }))
 }
 
 async fn approve(region: &RegionArguments, secrets: &SecretArguments, id: String) -> Result<()> {
@@ -126,17 +137,20 @@ async fn approve(region: &RegionArguments, secrets: &SecretArguments, id: String
     if shares.is_empty() {
         shares.push(ask_secret("To approve this, enter your share: ")?);
     }
+    let mut shares_missing = 0;
     for share in shares {
         let (region, id, share) = (region.region_name(), id.clone(), share.to_string());
         let answer = client.operators().approve(proto::ApproveRequest { region, id, share }).await;
-        match answer.into_message().map_err(|error| error.of_change(CHECK_ADVICE))?.shares_missing {
+        let answer = answer.into_message().map_err(|error| error.of_change(CHECK_ADVICE))?;
+        shares_missing = answer.shares_missing;
+        match shares_missing {
             0 => print_line("The request is approved. Its operator can now repeat the command.")?,
             missing => {
                 print_line(&format!("The request has your share, and needs {missing} more."))?
             }
         }
     }
-    Ok(())
+    print_json_result(&json!({ "Id": id, "SharesMissing": shares_missing }))
 }
 
 fn show_request(request: &WaitingRequest) -> Result<()> {

@@ -8,8 +8,9 @@ use keystead_admin_api::proto;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_audit_client::ask;
 use keystead_state::TRAILS_VERSION;
-use keystead_terminal::output::escape_controls;
+use keystead_terminal::output::{escape_controls, print_json_result};
 use keystead_terminal::prompt::eprint_line;
+use serde_json::json;
 
 use crate::arguments::NodeArguments;
 use crate::audit::source::Source;
@@ -31,7 +32,7 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
             "{member} has already left the cluster. Its disk may have audit records that the \
              cluster lacks; see docs/audit/audit-gaps.md."
         )));
-        return Ok(());
+        return print_removal(member, None);
     }
     // Even without an heir, this saves the member's counts and delivers its last records.
     let closed = take_step(&mut trail, member, HandOverStep::Close).await;
@@ -39,6 +40,7 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
         None => take_step(&mut trail, member, HandOverStep::Finish).await,
         failure => HandedOver { failure, ..closed },
     };
+    let heir = result.failure.is_none().then(|| result.heir.clone());
     let removed = remove(node, member, force).await;
     match &removed {
         Ok(()) => print_handover(member, result),
@@ -51,7 +53,13 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
             take_step(&mut trail, member, HandOverStep::Cancel).await;
         }
     }
-    removed
+    removed?;
+    print_removal(member, heir.as_deref())
+}
+
+/// `heir` is the member that has taken the audit trail over, if one has.
+fn print_removal(member: &str, heir: Option<&str>) -> Result<()> {
+    print_json_result(&json!({ "Member": member, "AuditTrailHeir": heir }))
 }
 
 /// Fails before the member stops answering, if the leader would refuse its removal afterwards.

@@ -11,6 +11,7 @@ pub mod creation;
 pub mod diagnose;
 pub mod dual_control;
 pub mod health;
+mod init;
 pub mod member_removal;
 pub mod operator;
 pub mod region;
@@ -23,38 +24,27 @@ pub mod share_handover;
 pub mod status;
 pub mod time;
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_audit::{Operator, Parameters};
-use keystead_config::{Config, parse_duration};
-use keystead_crypto::seal::{passphrase, shares};
+use keystead_config::parse_duration;
 use keystead_health::Answer;
 use keystead_install::{ConfigArguments, install, prepare};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
-use keystead_node::audit::open_audit;
 use keystead_node::remembered_seeds::all_seeds;
-use keystead_node::setup::{build_node_setup, ensure_join_secret, read_join_credential};
-use keystead_node::{declared, serve};
-use keystead_raft::peer::GrpcTransport;
-use keystead_region::accounts::{self, NewAccount};
-use keystead_region::clock;
-use keystead_region::region::RegionServer;
-use keystead_terminal::output::{self, OutputFormat, print_line};
-use keystead_terminal::prompt::{self, eprint_line};
+use keystead_node::setup::read_join_credential;
+use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
 use keystead_types::AccountId;
 use serde_json::{Value, json};
 
 use self::admission::{issue_node_cert, parse_admission};
-use self::ca_rotation::await_new_ca;
+use self::ca_rotation::{PEERS_TO_UPDATE, await_new_ca};
 use self::status::warn_of_faults;
-use crate::access::account::print_root_access_keys;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::recover::{lost_majority, salvage};
 
@@ -198,8 +188,8 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             passphrase,
             ignore_earlier_cluster,
         } => {
-            init(&config, account, apply.as_deref(), shares, passphrase, ignore_earlier_cluster)
-                .await
+            let declared = apply.as_deref();
+            init::run(&config, account, declared, shares, passphrase, ignore_earlier_cluster).await
         }
         ClusterCommand::Create { config, ignore_earlier_cluster } => {
             creation::run(&config, ignore_earlier_cluster).await
@@ -219,7 +209,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             print_status(&node, output).await
         }
         ClusterCommand::Promote(MemberArguments { node, member }) => {
-            let request = proto::PromoteRequest { region, node: member };
+            let request = proto::PromoteRequest { region, node: member.clone() };
             node.connect()
                 .await?
                 .api()
@@ -227,157 +217,42 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
                 .await
                 .into_message()
                 .map_err(|error| error.of_change("Check `keystead cluster status`."))?;
-            Ok(())
+            print_json_result(&json!({ "Member": member, "Voter": true }))
         }
         ClusterCommand::Remove { target: MemberArguments { node, member }, force } => {
             member_removal::run(&node, &member, force).await
         }
-        ClusterCommand::TransferLeader { node, member } => {
-            let member = member.unwrap_or_default();
-            let request = proto::TransferLeadershipRequest { region, node: member };
-            node.connect()
-                .await?
-                .api()
-                .transfer_leadership(request)
-                .await
-                .into_message()
-                .map_err(|error| error.of_change("Check `keystead cluster status`."))?;
-            Ok(())
-        }
+        ClusterCommand::TransferLeader { node, member } => transfer_leader(&node, member).await,
         ClusterCommand::JoinToken { node, valid_for, unseal } => {
             let valid_ms = u64::try_from(valid_for.as_millis())?;
             let sealed_node = unseal.unwrap_or_default();
             let request = proto::CreateJoinTokenRequest { region, valid_ms, sealed_node };
             let answer = node.connect().await?.api().create_join_token(request).await;
-            print_line(&answer.into_message()?.token)
+            let token = answer.into_message()?.token;
+            print_result(&token, &json!({ "Token": token }))
         }
         ClusterCommand::RotateAuthority { node } => {
-            await_new_ca(&mut node.connect().await?, region, true).await
+            let peers = await_new_ca(&mut node.connect().await?, region, true).await?;
+            print_json_result(&json!({ PEERS_TO_UPDATE: peers }))
         }
         ClusterCommand::IssueNodeCert { node } => issue_node_cert(&node).await,
     }
 }
 
-async fn init(
-    arguments: &ConfigArguments,
-    account: AccountId,
-    declared: Option<&Path>,
-    shares: Option<(u8, u8)>,
-    passphrase: bool,
-    ignore_earlier_cluster: bool,
-) -> Result<()> {
-    let config = arguments.harden_and_load()?;
-    let place = DataLocation::Folder(config.data_dir.clone());
-    if boot::read_metadata(&place)?.is_none() {
-        ensure_no_other_cluster(&config).await?;
-        if !ignore_earlier_cluster {
-            creation::ensure_no_earlier_cluster(&config).await?;
-        }
-    }
-    let declared = match declared {
-        Some(path) => {
-            let state = keystead_config::declared::read(path)?;
-            let tried = declared::dry_run(&config.region, account, &state).await;
-            tried.with_context(|| format!("apply {}", path.display()))?;
-            Some((path, state, open_audit(&config)?))
-        }
-        None => None,
+async fn transfer_leader(node: &NodeArguments, member: Option<String>) -> Result<()> {
+    let mut client = node.connect().await?;
+    let request = proto::TransferLeadershipRequest {
+        region: String::new(),
+        node: member.unwrap_or_default(),
     };
-    if (passphrase || shares.is_some()) && boot::read_metadata(&place)?.is_some() {
-        bail!(
-            "{} already has a root key and its seals; nothing was changed. If `cluster init` was \
-            interrupted, run it again without --shares and --passphrase. To add a seal to a \
-            cluster, use `keystead seal add`",
-            config.data_dir.display()
-        );
+    let answer = client.api().transfer_leadership(request).await.into_message();
+    answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
+    if !output::wants_json() {
+        return Ok(());
     }
-    let mut seals = config.seals.open_or_create(&[], true).collect::<Result<Vec<_>, _>>()?;
-    let mut divided = Vec::new();
-    if let Some((needed, count)) = shares {
-        let (seal, created) = shares::create(needed, count)?;
-        seals.push(seal);
-        divided = created;
-    }
-    if passphrase {
-        seals.push(passphrase::create(&prompt::ask_new_passphrase()?)?);
-    }
-    if seals.is_empty() {
-        bail!("no seal for the root key: set seal.path, or use --shares or --passphrase");
-    }
-    ensure_join_secret(&config)?;
-    // Show the shares before creating the cluster, which could be lost without them.
-    let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
-    seal::print_shares(texts.iter().map(|text| text.as_str()))?;
-    seal::confirm_shares(shares.map_or(0, |(needed, _)| needed), &divided)?;
-    let setup = build_node_setup(
-        &config,
-        &place,
-        &seals,
-        Arc::new(GrpcTransport::new(&config.cluster.seeds, config.timings.clone())),
-        None,
-    );
-    let server = setup.open_or_initialise().await?;
-    let server = Arc::new(server);
-    let founding = async {
-        bootstrap_cluster(&config, &server, account).await?;
-        // The record waits in the replicated state until the node starts.
-        let mut event = Operator::this_process().admin_call_event("InitCluster", clock::now());
-        let ids: Vec<_> = seals.iter().map(|seal| seal.id().to_owned()).collect();
-        event.set_parameters(
-            Parameters::new().text_if_any("account", &account.to_string()).text_list("seals", &ids),
-        );
-        server.replicate(event).await?;
-        let Some((path, state, audit)) = &declared else { return Ok(()) };
-        print_root_access_keys(&declared::apply(&server, audit, state, path).await?)?;
-        print_line(&format!("Applied {}.", path.display()))
-    };
-    let outcome = founding.await;
-    if let Some((_, _, audit)) = &declared {
-        // If this fails, the records of the steps are still in the replicated state.
-        let _ = audit.close().await;
-    }
-    outcome.and(serve::stop_node(&server).await)
-}
-
-/// Fails if a seed node belongs to a cluster, because this node should then join that cluster.
-async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
-    let path = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
-    let own = path.map(read_join_credential).transpose()?;
-    if let Some(seed) = cluster::find_member_seed(&all_seeds(config), own.as_ref()).await {
-        bail!(
-            "{seed} is a member of a cluster; nothing was changed. To add this node to it, run \
-            `keystead server` with the seal file and the join secret of that member, or \
-            `keystead cluster join` with a token"
-        );
-    }
-    Ok(())
-}
-
-async fn bootstrap_cluster(
-    config: &Config,
-    server: &RegionServer,
-    account: AccountId,
-) -> Result<()> {
-    if server.view().accounts().next().is_some() {
-        bail!("{} already contains a cluster; nothing was changed", config.data_dir.display());
-    }
-    cluster::ensure_identity(server, &config.data_dir).await?;
-    let new = NewAccount::generate(account)?;
-    accounts::ensure_account(server, &new).await?;
-    eprint_line(&format!(
-        "Created a cluster for {} in {}.",
-        config.region,
-        config.data_dir.display()
-    ));
-    for path in &config.seals.files {
-        eprint_line(&format!("Back up the seal file {}: without a seal,", path.display()));
-        eprint_line("the data is lost; with it, anyone can read the data.");
-    }
-    if !config.cluster.seeds.is_empty() {
-        eprint_line("Do not run `cluster init` on the other machines: they join this cluster.");
-    }
-    eprint_line("");
-    print_root_access_keys(&[new])
+    // The transfer has succeeded, even if the node does not answer again.
+    let found = client.api().members(proto::MembersRequest::default()).await.into_message();
+    print_json_result(&json!({ "Leader": found.ok().map(|found| found.leader) }))
 }
 
 async fn join(arguments: JoinArguments) -> Result<()> {
@@ -405,7 +280,11 @@ async fn join(arguments: JoinArguments) -> Result<()> {
         cluster::join(&config.region, &config.data_dir, &config.seals, &seeds, &ticket).await?;
     }
     print_line(&format!("{} is ready. Start the node with", config.data_dir.display()))?;
-    print_line(&format!("  keystead server --config {}", arguments.config.path().display()))
+    print_line(&format!("  keystead server --config {}", arguments.config.path().display()))?;
+    print_json_result(&json!({
+        "Region": config.region.to_string(),
+        "DataDirectory": config.data_dir.display().to_string(),
+    }))
 }
 
 async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {

@@ -5,7 +5,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_terminal::output::{print_escaped, print_rows};
+use keystead_terminal::output::{print_escaped, print_json_result, print_rows};
 use keystead_terminal::prompt::warn;
 use keystead_types::UnixMillis;
 use serde_json::json;
@@ -74,7 +74,8 @@ async fn set_renewal(RenewalArguments { region, setting }: RenewalArguments) -> 
         "Certificates from the recovery kit are renewed when their operators use them."
     } else {
         "No operator's certificate is renewed. Each stays valid until it expires."
-    })
+    })?;
+    print_json_result(&json!({ "On": on }))
 }
 
 async fn set_excluded(NameArguments { region, name }: NameArguments, excluded: bool) -> Result<()> {
@@ -94,5 +95,10 @@ async fn set_excluded(NameArguments { region, name }: NameArguments, excluded: b
         revocation_notice::after_operator();
     }
     let result = if excluded { "are refused from now on" } else { "are accepted again" };
-    print_escaped(&format!("Certificates with the name {name} {result}."))
+    print_escaped(&format!("Certificates with the name {name} {result}."))?;
+    print_json_result(&json!({
+        "Name": name,
+        "Excluded": excluded,
+        "SilentMembers": answer.silent_members,
+    }))
 }

@@ -4,8 +4,9 @@ use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
-use keystead_terminal::output::{escape_controls, print_line};
+use keystead_terminal::output::{escape_controls, print_json_result, print_line};
 use keystead_terminal::prompt::confirm;
+use serde_json::json;
 
 use crate::arguments::NodeArguments;
 
@@ -15,7 +16,7 @@ pub struct RepairArguments {
     #[command(flatten)]
     node: NodeArguments,
     /// Take the state of this member, given by name or node id, whatever the majority has.
-    #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "SOURCE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
     /// With --from: do not ask for confirmation.
     #[arg(long)]
@@ -44,5 +45,10 @@ pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result
     if !done.serves {
         print_line("That state differs from the majority's, so the node serves no requests.")?;
     }
-    Ok(())
+    print_json_result(&json!({
+        "Source": done.source,
+        "Index": done.index,
+        "FormerState": done.backup,
+        "Serves": done.serves,
+    }))
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use clap::Subcommand;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_terminal::output::{self, OutputFormat, print_line};
+use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line};
 use keystead_terminal::prompt::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
 use keystead_types::UnixMillis;
 use serde_json::json;
@@ -65,7 +65,13 @@ pub async fn run(command: RootKeyCommand) -> Result<()> {
             let request = proto::RotateDomainKeyRequest { region: region.region_name() };
             let mut client = region.connect().await?;
             client.root_of_trust().rotate_domain_key(request).await.into_message()?;
-            Ok(())
+            if !output::wants_json() {
+                return Ok(());
+            }
+            // The rotation has succeeded, even if the node does not answer again.
+            let request = proto::DomainKeyStatusRequest { region: region.region_name() };
+            let found = client.root_of_trust().domain_key_status(request).await.into_message();
+            print_json_result(&json!({ "DomainKeyEpoch": found.ok().map(|found| found.epoch) }))
         }
     }
 }
@@ -98,10 +104,16 @@ async fn rotate(
     if !removed.is_empty() {
         eprint_line(&format!("The rotation removes these seals: {}.", removed.join(", ")));
     }
-    if holders.is_empty() {
-        print_shares(next.shares.iter().map(String::as_str))?;
-    } else {
+    let result = json!({
+        "Seals": next.seals,
+        "RemovedSeals": removed,
+        "Members": next.members,
+        "Shares": next.shares,
+    });
+    if !holders.is_empty() {
         wait_for_holders(&mut client, region, &next.shares).await?;
+    } else if !next.shares.is_empty() {
+        print_shares(&next.shares, &result)?;
     }
     let members = next.members.join(", ");
     eprint_line(&format!(
@@ -129,5 +141,7 @@ async fn rotate(
     if !removed.is_empty() {
         eprint_line(KIT_REMINDER);
     }
-    print_line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))
+    print_line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))?;
+    // A result with shares was printed before the rotation.
+    if next.shares.is_empty() { print_json_result(&result) } else { Ok(()) }
 }

@@ -1,5 +1,6 @@
 //! `keystead seal` and `keystead unseal`: manage the seals that protect the root key.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::{PathBuf, absolute};
@@ -12,7 +13,7 @@ use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_crypto::seal::shares::Share;
 use keystead_install::SecretArguments;
-use keystead_terminal::output::{self, OutputFormat, print_line};
+use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
 use keystead_terminal::prompt::{
     ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line, warn,
 };
@@ -130,7 +131,10 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Status(arguments) => status(arguments).await,
         SealCommand::Add { region, new_seal: new, holders } => add(&region, new, holders).await,
         SealCommand::Collect(region) => share_handover::collect(&region).await,
-        SealCommand::Remove { region, seals } => remove(&region, seals).await,
+        SealCommand::Remove { region, seals } => {
+            remove(&region, seals.clone()).await?;
+            print_json_result(&json!({ "RemovedSeals": seals }))
+        }
         SealCommand::Rotate { region, seal, new_seal: new, holders, yes } => {
             // The new seal is added first, so a failure leaves one seal too many, never too few.
             add(&region, new, holders).await?;
@@ -180,18 +184,27 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
             given.push(more);
         }
     }
+    let mut last_progress = None;
     for secret in given {
         let secret = Some(secret.to_string());
         let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret }).await;
         let Some(progress) = answer.into_message()?.progress else { continue };
         if progress.given >= progress.needed {
             wait_for_start(&mut client).await;
-            return print_line(&format!("The node is unsealed by {}.", progress.seal_id));
+            print_line(&format!("The node is unsealed by {}.", progress.seal_id))?;
+            let progress = progress_to_json(&progress);
+            return print_json_result(&json!({ "Sealed": false, "Progress": progress }));
         }
-        let proto::UnsealProgress { seal_id, given, needed } = progress;
+        let proto::UnsealProgress { seal_id, given, needed } = &progress;
         print_line(&format!("{given} of {needed} shares of {seal_id}"))?;
+        last_progress = Some(progress_to_json(&progress));
     }
-    Ok(())
+    let Some(progress) = last_progress else { return Ok(()) };
+    print_json_result(&json!({ "Sealed": true, "Progress": progress }))
+}
+
+fn progress_to_json(progress: &proto::UnsealProgress) -> Value {
+    json!({ "Seal": progress.seal_id, "Given": progress.given, "Needed": progress.needed })
 }
 
 /// Waits until an unsealed node accepts commands, for at most `START_TIMEOUT`.
@@ -219,9 +232,7 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
     });
     let rows: Vec<Value> = rows.collect();
     if output == OutputFormat::Json {
-        let progress = found.progress.map(|progress| {
-            json!({ "Seal": progress.seal_id, "Given": progress.given, "Needed": progress.needed })
-        });
+        let progress = found.progress.as_ref().map(progress_to_json);
         let status = json!({
             "Sealed": found.sealed,
             "Seals": rows,
@@ -255,10 +266,10 @@ async fn add(
     let mut client = region.connect_to_one_node().await?;
     let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
-    let shares = made.shares.iter().map(String::as_str);
+    let result = json!({ "Seal": made.seal, "Shares": made.shares });
     if !made.waits {
         print_line(&message)?;
-        print_shares(shares)?;
+        print_shares(&made.shares, &result)?;
         warn(&made.warnings);
         return Ok(());
     }
@@ -271,16 +282,17 @@ async fn add(
         wait_for_holders(&mut client, region, &made.shares).await?;
         let confirmed = client.root_of_trust().confirm_seal(confirmation).await.into_message()?;
         warn(&confirmed.warnings);
-        return print_line(&message);
+        print_line(&message)?;
+        return print_json_result(&result);
     }
     if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
         print_line(&message)?;
-        print_shares(shares)?;
+        print_shares(&made.shares, &result)?;
         warn(&client.root_of_trust().confirm_seal(confirmation).await.into_message()?.warnings);
         return Ok(());
     }
-    print_shares(shares)?;
+    print_shares(&made.shares, &result)?;
     eprint_line(&format!("Enter {needed} of them to activate the seal."));
     loop {
         confirmation.shares = prompt_for_shares(needed, &made.shares)?;
@@ -374,10 +386,16 @@ fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     Ok(entered.into_values().collect())
 }
 
-pub fn print_shares<'a>(shares: impl ExactSizeIterator<Item = &'a str>) -> Result<()> {
-    if shares.len() == 0 {
-        return Ok(());
+/// Prints the new shares, if there are any. After `--json`, prints `result`, which must have them.
+pub fn print_shares(shares: &[String], result: &Value) -> Result<()> {
+    match format_shares(shares) {
+        Some(text) => print_result(&text, result),
+        None => print_json_result(result),
     }
-    print_line("The shares, which are shown only once. Give each to a different person:")?;
-    shares.into_iter().try_for_each(print_line)
+}
+
+/// Returns `None` if there are no shares.
+pub fn format_shares(shares: &[impl Borrow<str>]) -> Option<String> {
+    let heading = "The shares, which are shown only once. Give each to a different person:";
+    (!shares.is_empty()).then(|| format!("{heading}\n{}", shares.join("\n")))
 }

@@ -8,7 +8,7 @@ use keystead_config::Config;
 use keystead_install::ConfigArguments;
 use keystead_install::install::{adopt_settings, print_setup};
 use keystead_state::proto::SetupRecord;
-use keystead_terminal::output::{OutputFormat, print_escaped, print_object};
+use keystead_terminal::output::{OutputFormat, print_escaped, print_json_result, print_object};
 use keystead_types::NodeId;
 use prost::Message;
 use serde_json::json;
@@ -38,18 +38,30 @@ pub async fn adopt(arguments: &ConfigArguments) -> Result<()> {
     arguments.refuse_other_default()?;
     let socket = Config::load(arguments.path())?.data_dir.join(AdminSocket::FILE_NAME);
     let record = fetch(AdminClient::connect_local(&socket).await?).await?;
-    if adopt_settings(arguments.path(), &record)? {
-        print_escaped("Restart this node, and only one node at a time.")
+    let adopted = adopt_settings(arguments.path(), &record)?;
+    let needs_restart = !adopted.is_empty();
+    print_escaped(if needs_restart {
+        "Restart this node, and only one node at a time."
     } else {
-        print_escaped("There is nothing to adopt, and nothing was changed.")
-    }
+        "There is nothing to adopt, and nothing was changed."
+    })?;
+    print_json_result(&json!({ "Adopted": adopted, "NeedsRestart": needs_restart }))
 }
 
 pub async fn accept(node: &NodeArguments) -> Result<()> {
     let mut client = node.connect().await?;
     let before = client.api().accept_settings(SetupRequest::default()).await.into_message()?;
-    print_differences(&decode(&before)?)?;
-    print_escaped("The members' present settings are accepted.")
+    let record = decode(&before)?;
+    print_differences(&record)?;
+    print_escaped("The members' present settings are accepted.")?;
+    let machines = record.machines.iter().map(|machine| {
+        json!({
+            "Node": NodeId(machine.node_id).to_string(),
+            "Name": machine.name,
+            "Accepted": record.differences(&machine.settings),
+        })
+    });
+    print_json_result(&json!({ "Machines": Vec::from_iter(machines) }))
 }
 
 async fn fetch(mut client: AdminClient) -> Result<SetupRecord> {

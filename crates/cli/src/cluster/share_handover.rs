@@ -7,9 +7,10 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::{CollectShareRequest, CollectShareResponse};
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::{print_line, print_result};
 use keystead_terminal::process::harden_process;
 use keystead_terminal::prompt::{ask_secret, eprint_line};
+use serde_json::json;
 
 use crate::arguments::RegionArguments;
 use crate::cluster::dual_control;
@@ -73,7 +74,7 @@ pub async fn collect(region: &RegionArguments) -> Result<()> {
     let CollectShareResponse { share, description } = call(None).await?;
     eprint_line(&description);
     eprint_line("Your new share, which is shown only now:");
-    print_line(&share)?;
+    print_result(&share, &json!({ "Share": share, "Description": description }))?;
     if !std::io::stdin().is_terminal() || !std::io::stdout().is_terminal() {
         return Ok(call(Some(share)).await.map(drop)?);
     }

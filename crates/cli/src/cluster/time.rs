@@ -6,9 +6,10 @@ use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::{
     ClockLeapsResponse, ConfirmTimeRequest, ListClockLeapsRequest, ResetTimeRequest,
 };
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::UnixMillis;
+use serde_json::json;
 
 use crate::arguments::RegionArguments;
 
@@ -31,7 +32,7 @@ pub async fn confirm_time(TimeArguments { region, yes }: TimeArguments) -> Resul
     let ClockLeapsResponse { clock_ms, leaps, held_key_count, held_keys, .. } =
         client.api().list_clock_leaps(request).await.into_message()?;
     let Some(through_ms) = leaps.iter().map(|leap| leap.to_ms).max() else {
-        return print_line("There is no clock jump to confirm.");
+        return print_outcome("There is no clock jump to confirm.", false, UnixMillis(clock_ms));
     };
     for leap in &leaps {
         let (from, to) = (UnixMillis(leap.from_ms), UnixMillis(leap.to_ms));
@@ -48,7 +49,7 @@ pub async fn confirm_time(TimeArguments { region, yes }: TimeArguments) -> Resul
         .await
         .into_message()
         .map_err(|error| error.of_change("Repeat the command."))?;
-    print_line("The time is confirmed.")
+    print_outcome("The time is confirmed.", true, UnixMillis(clock_ms))
 }
 
 pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<()> {
@@ -57,9 +58,10 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
     let found = client.api().list_clock_leaps(request).await.into_message()?;
     let (clock, now) = (UnixMillis(found.clock_ms), UnixMillis(found.node_clock_ms));
     if clock <= now.plus(MAX_SKEW_MS) {
-        return print_line(&format!(
+        let text = format!(
             "The cluster clock is not ahead of this node's, which says {now}; nothing was changed."
-        ));
+        );
+        return print_outcome(&text, false, clock);
     }
     eprint_line(&format!("The cluster clock says {clock}, and this node's says {now}."));
     eprint_line("Correct the clocks of all members first. All sessions will end.");
@@ -72,5 +74,10 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
         .await
         .into_message()
         .map_err(|error| error.of_change("Repeat the command."))?;
-    print_line(&format!("The cluster clock says {}.", UnixMillis(done.clock_ms)))
+    let clock = UnixMillis(done.clock_ms);
+    print_outcome(&format!("The cluster clock says {clock}."), true, clock)
+}
+
+fn print_outcome(text: &str, has_changed: bool, clock: UnixMillis) -> Result<()> {
+    print_result(text, &json!({ "Changed": has_changed, "Time": clock.to_string() }))
 }

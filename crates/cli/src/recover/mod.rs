@@ -74,6 +74,11 @@ pub struct RecoverArguments {
 }
 
 pub async fn run(arguments: RecoverArguments) -> Result<()> {
+    // The parser refuses only `--output json` without `--plan`, and not `--json`.
+    ensure!(
+        arguments.plan || arguments.output == OutputFormat::Table,
+        "--json needs --plan, because only the plan is available as JSON; nothing was changed"
+    );
     let config = arguments.root_key_args.config.harden_and_load()?;
     if arguments.drill && config.data_dir.join(DATABASE_DIR).exists() {
         bail!("a drill needs an empty data directory, and {} has data", config.data_dir.display());

@@ -17,9 +17,10 @@ use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_recovery::Survey;
 use keystead_state::proto::{ChooseHistory, IncarnationCause};
 use keystead_state::{AUDIT_VERSION, View};
-use keystead_terminal::output::{escape_controls, print_line};
+use keystead_terminal::output::{escape_controls, print_json_result, print_line};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::Incarnation;
+use serde_json::json;
 
 use crate::recover::ending_tokens;
 use crate::recover::seal_advice::advice_after_recovery;
@@ -115,7 +116,7 @@ impl NewIncarnation {
 impl Prepared {
     pub async fn begin(self, config: &Config) -> Result<()> {
         let Self { new: NewIncarnation { state, cause, salvage_from, .. }, choice, records } = self;
-        let clock = state.view().clock();
+        let (clock, index) = (state.view().clock(), state.view().applied_index());
         let seals = usable_seals(config, state.view().wrapped_root_keys())?;
         let seal_advice = match cause {
             // The advice would be to remove a seal that the real cluster needs.
@@ -137,7 +138,7 @@ impl Prepared {
         if !salvaged_keys.is_empty() {
             print_line(&format!("Keys added from other histories: {}.", salvaged_keys.len()))?;
         }
-        if let Some(folder) = old_data_dir {
+        if let Some(folder) = &old_data_dir {
             print_line(&format!(
                 "Delete {} when everything works, and `keystead cluster salvage` finds nothing in it.",
                 folder.display()
@@ -146,7 +147,15 @@ impl Prepared {
         restore_records(config, records).await.context(
             "the state is restored and the node can start, but its audit trail lacks archived records. \
              `keystead recover` shows the next steps. The records stay in the archive",
-        )
+        )?;
+        print_json_result(&json!({
+            "Region": config.region.to_string(),
+            "NodeId": node.to_string(),
+            "Incarnation": incarnation.to_string(),
+            "Index": index,
+            "Time": clock.to_string(),
+            "OldDataDirectory": old_data_dir.map(|folder| folder.display().to_string()),
+        }))
     }
 }
 

@@ -16,7 +16,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use keystead_crypto::random;
 use keystead_net::client::PooledClient;
 use keystead_net::trusted_cas;
-use keystead_terminal::output::{escape_controls, print_escaped};
+use keystead_terminal::output::{escape_controls, print_escaped, print_json_result};
 use keystead_terminal::process::harden_process;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -42,7 +42,7 @@ pub struct CreateSecretsArguments {
     #[arg(long, group = "secrets", value_name = "NAME")]
     seal: Option<String>,
     /// Name of a seal file in it; may be repeated.
-    #[arg(long = "seal-file", default_value = "seal.key", value_name = "NAME")]
+    #[arg(long = "seal-file", default_value = "seal.key", value_name = "FILE")]
     seal_files: Vec<String>,
     /// Secret for join.secret.
     #[arg(long, group = "secrets", value_name = "NAME")]
@@ -59,15 +59,18 @@ pub async fn run(arguments: &CreateSecretsArguments) -> Result<()> {
     harden_process();
     let api = ApiServer::of_this_pod()
         .context("this command needs a pod with the token of a service account")?;
+    let (mut created, mut existing) = (Vec::new(), Vec::new());
     for (name, files) in generate(arguments)? {
         let is_new = api.create_secret(name, &files).await;
         if is_new.with_context(|| format!("create the Secret {name}"))? {
             print_escaped(&format!("Created the Secret {name}."))?;
+            created.push(name);
         } else {
             print_escaped(&format!("The Secret {name} exists, and stays as it is."))?;
+            existing.push(name);
         }
     }
-    Ok(())
+    print_json_result(&json!({ "Created": created, "Existing": existing }))
 }
 
 /// Returns the Secrets by name. One Secret may serve several purposes.

@@ -13,7 +13,7 @@ mod settings;
 mod tests;
 mod unit;
 
-use std::io::{IsTerminal, Write, stdin, stdout};
+use std::io::{IsTerminal, Write, stderr, stdin, stdout};
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf, absolute};
 use std::process::{Command, Output, Stdio};
@@ -26,6 +26,7 @@ use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::renewal;
 use keystead_raft::peer::join::JoinSecret;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use zeroize::Zeroizing;
 
 use self::creation::NewCluster;
@@ -38,7 +39,7 @@ use crate::config_arguments::ConfigArguments;
 use crate::packaged_service::{CONFIG_DIR, ServiceUser, VARIABLES_FILE, is_run_by_install};
 use crate::prepared::encrypted::Secret;
 use crate::prepared::machine_folder::{CONFIG_FILE, MachineFolder, MemberSecrets, Role};
-use keystead_terminal::output::print_escaped;
+use keystead_terminal::output::{print_escaped, print_json_result, wants_json};
 use keystead_terminal::process::harden_process;
 use keystead_terminal::prompt::{ask_secret, confirm, eprint_line, require_terminal};
 
@@ -139,7 +140,9 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
         warn_of_missing_seal_file()?;
         plan.needs_restart |= installation.adopt_from_cluster()?;
         installation.finish_on_member(plan.needs_restart)?;
-        return plan.finish();
+        let needs_restart = plan.needs_restart;
+        plan.finish()?;
+        return installation.print_result(needs_restart, None);
     }
     // A node that waits for its cluster has read the earlier files.
     if unit::has_systemd() {
@@ -159,7 +162,8 @@ pub async fn run(arguments: InstallArguments) -> Result<()> {
         unit::systemctl("start")?;
     }
     plan.finish()?;
-    installation.wait_for_cluster().await
+    let voters = installation.wait_for_cluster().await?;
+    installation.print_result(false, voters.as_deref())
 }
 
 async fn run_task() -> Result<()> {
@@ -263,7 +267,7 @@ impl Installation {
             return Ok(false);
         };
         print_setup(&record)?;
-        let has_changed = adopt_settings(Path::new(SYSTEM_CONFIG), &record)?;
+        let has_changed = !adopt_settings(Path::new(SYSTEM_CONFIG), &record)?.is_empty();
         for other in &self.others {
             if has_changed && other.greeting.is_ok() && !other.is_member() {
                 print_escaped(&format!(
@@ -323,6 +327,9 @@ impl Installation {
     fn restore(&self) -> Result<()> {
         let mut command = self.machine.user.like_service()?;
         command.arg("recover");
+        if wants_json() {
+            command.stdout(stderr());
+        }
         let mut by_hand = "sudo keystead recover".to_owned();
         let mut asks = !self.arguments.yes;
         if let Role::Drill { backups } = &self.folder.secrets.role {
@@ -353,12 +360,30 @@ impl Installation {
         Ok(())
     }
 
-    async fn wait_for_cluster(&self) -> Result<()> {
+    fn print_result(&self, needs_restart: bool, voters: Option<&[String]>) -> Result<()> {
+        let action = match self.arguments {
+            _ if self.machine.has_data => "Update",
+            InstallArguments { create: true, .. } => "Create",
+            InstallArguments { restore: true, .. } => "Restore",
+            _ => "Join",
+        };
+        print_json_result(&json!({
+            "Host": self.folder.secrets.host,
+            "ConfigDirectory": CONFIG_DIR,
+            "Action": action,
+            "NeedsRestart": needs_restart,
+            "Voters": voters,
+        }))
+    }
+
+    /// Returns the voters of the cluster, if it has waited for them.
+    async fn wait_for_cluster(&self) -> Result<Option<Vec<String>>> {
         if !unit::has_systemd() {
-            return print_escaped(
+            print_escaped(
                 "systemd does not run here. Start `keystead server` as the user keystead, with the \
                  variables in /etc/default/keystead.",
-            );
+            )?;
+            return Ok(None);
         }
         let config = Config::load(Path::new(SYSTEM_CONFIG))?;
         let expected_voters = if self.others.iter().any(Answer::is_member) {
@@ -366,18 +391,20 @@ impl Installation {
         } else if self.arguments.create || self.arguments.restore {
             1 + self.others.iter().filter(|other| other.greeting.is_ok()).count()
         } else {
-            return print_escaped(
+            print_escaped(
                 "Started the service. The node waits for its cluster. On the last machine, add \
                  --create for a new cluster. For a lost one, add --restore on the next machine.",
-            );
+            )?;
+            return Ok(None);
         };
         print_escaped("Started the service.")?;
         if config.cluster.learner {
-            return Ok(());
+            return Ok(None);
         }
         let succession = config.cluster.heals.then_some(config.cluster.heal_after);
         let voters = unit::wait_for_voters(&config.data_dir, expected_voters, succession).await?;
-        print_escaped(&format!("The cluster serves. Its voters: {}.", voters.join(", ")))
+        print_escaped(&format!("The cluster serves. Its voters: {}.", voters.join(", ")))?;
+        Ok(Some(voters))
     }
 
     /// Never restarts a member: on several machines at once, that would stop the cluster.

@@ -49,8 +49,8 @@ pub fn print_setup(record: &SetupRecord) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the file has changed. Prints what it has gained, and what still differs.
-pub fn adopt_settings(file: &Path, record: &SetupRecord) -> Result<bool> {
+/// Returns the names of the settings that the file has gained. Prints them, and what still differs.
+pub fn adopt_settings(file: &Path, record: &SetupRecord) -> Result<Vec<String>> {
     let path = file.display();
     let contents = files::read(file)?.with_context(|| format!("{path} is missing"))?;
     let text = str::from_utf8(&contents).with_context(|| format!("{path} is not in UTF-8"))?;
@@ -69,7 +69,7 @@ pub fn adopt_settings(file: &Path, record: &SetupRecord) -> Result<bool> {
     if !differences.is_empty() {
         print_escaped("Only you can change these; see docs/operate/shared-settings.md.")?;
     }
-    Ok(!adoption.added.is_empty())
+    Ok(adoption.added)
 }
 
 /// Replaces a file in one step, and keeps its owner and its mode.

@@ -202,7 +202,7 @@ fn adopted_settings_are_no_edits_and_outlast_later_folders() {
     disk.install(&folder_for(&["a"], 1));
     let settings = BTreeMap::from([("transit.account".into(), "111122223333".into())]);
     let record = keystead_state::proto::SetupRecord { settings, ..Default::default() };
-    assert!(adopt_settings(&disk.path(CONFIG_FILE), &record).unwrap());
+    assert_eq!(adopt_settings(&disk.path(CONFIG_FILE), &record).unwrap(), ["transit.account"]);
     assert_eq!(disk.path(CONFIG_FILE).metadata().unwrap().mode() & 0o777, 0o644);
     assert!(!disk.install(&folder_for(&["a"], 2)).needs_restart);
     assert!(disk.install(&folder_for(&["a", "b"], 3)).needs_restart);

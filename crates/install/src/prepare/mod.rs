@@ -20,9 +20,12 @@ mod succession;
 #[cfg(test)]
 mod tests;
 
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use keystead_crypto::seal::passphrase;
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
+use serde_json::{Value, json};
 
 pub use self::arguments::PrepareArguments;
 use self::arguments::Replaced;
@@ -30,7 +33,7 @@ use self::files::{KIT_FILE, MACHINES, PROFILE};
 use self::kit::{Certificates, Kit, Prompts, Terminal};
 use self::new_directory::NewDirectory;
 use crate::prepared::encrypted;
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::{print_json_result, print_line};
 use keystead_terminal::process::harden_process;
 use keystead_terminal::prompt::warn;
 
@@ -52,13 +55,19 @@ pub fn run(arguments: &PrepareArguments) -> Result<()> {
         warn([format!("an interrupted run has left {}; delete it", draft.display())]);
     }
     if let Some(name) = profile_name(arguments) {
-        return print_line(&profile_summary(&kit, name, arguments)?);
+        print_line(&profile_summary(&kit, name, arguments)?)?;
+        return print_json_result(&json!({
+            "Name": name,
+            "Role": profile_role(arguments),
+            "Profile": Path::new(".").join(directory).display().to_string(),
+        }));
     }
     if arguments.drill.is_none() {
         warn(warnings(&kit));
         warn(arguments.replace.iter().copied().filter_map(warning_of_replacement));
     }
-    print_line(&summary(&kit, arguments)?.join("\n"))
+    print_line(&summary(&kit, arguments)?.join("\n"))?;
+    print_json_result(&summary_to_json(&kit, arguments))
 }
 
 fn prepare(arguments: &PrepareArguments, prompts: &mut dyn Prompts) -> Result<Preparation> {
@@ -98,10 +107,14 @@ fn profile_name(arguments: &PrepareArguments) -> Option<&str> {
     arguments.operator.as_deref().or(arguments.reader.as_deref())
 }
 
+fn profile_role(arguments: &PrepareArguments) -> &'static str {
+    if arguments.reader.is_some() { "reader" } else { "operator" }
+}
+
 fn profile_summary(kit: &Kit, name: &str, arguments: &PrepareArguments) -> Result<String> {
-    let role = if arguments.reader.is_some() { "reader" } else { "operator" };
+    let role = profile_role(arguments);
     // Without a slash, `--profile` would take the folder for a profile in ~/.aws.
-    let folder = std::path::Path::new(".").join(&arguments.directory).display().to_string();
+    let folder = Path::new(".").join(&arguments.directory).display().to_string();
     let folder = shlex::try_quote(&folder)?;
     let expiry = kit.operator_ca.last_day_of_certificates()?;
     Ok(format!(
@@ -169,6 +182,42 @@ fn renewal_summary(kit: &Kit) -> Result<String> {
     })
 }
 
+/// Returns the machines in the order of their installation, each with the option that it needs.
+fn installations<'a>(
+    kit: &'a Kit,
+    arguments: &'a PrepareArguments,
+) -> impl Iterator<Item = (&'a String, Option<&'static str>)> {
+    let hosts =
+        if arguments.add_machine.is_empty() { &kit.machines } else { &arguments.add_machine };
+    hosts.iter().map(|host| {
+        if arguments.drill.is_some() {
+            (host, Some("--restore"))
+        } else if arguments.kit.is_none() && kit.machines.last() == Some(host) {
+            (host, Some("--create"))
+        } else {
+            (host, None)
+        }
+    })
+}
+
+fn summary_to_json(kit: &Kit, arguments: &PrepareArguments) -> Value {
+    let path = |name: &str| arguments.directory.join(name).display().to_string();
+    let machines = installations(kit, arguments).map(|(host, option)| {
+        json!({
+            "Host": host,
+            "Folder": path(&format!("{MACHINES}/{host}")),
+            "InstallOptions": option.as_slice(),
+        })
+    });
+    json!({
+        "AccountId": kit.member.account,
+        "Region": kit.region,
+        "Machines": Vec::from_iter(machines),
+        "Profile": path(PROFILE),
+        "RecoveryKit": arguments.drill.is_none().then(|| path(KIT_FILE)),
+    })
+}
+
 fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
     let path = |name: &str| -> Result<String> {
         let path = arguments.directory.join(name).display().to_string();
@@ -188,14 +237,8 @@ fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
     }
     lines.push("\nInstall the folders in this order:".into());
     let adds_machines = !arguments.add_machine.is_empty();
-    for host in if adds_machines { &arguments.add_machine } else { &kit.machines } {
-        let option = if arguments.drill.is_some() {
-            " --restore"
-        } else if arguments.kit.is_none() && kit.machines.last() == Some(host) {
-            " --create"
-        } else {
-            ""
-        };
+    for (host, option) in installations(kit, arguments) {
+        let option = option.map(|option| format!(" {option}")).unwrap_or_default();
         lines.push(format!("  scp -r {machines}/{host} {host}:"));
         lines.push(format!("  ssh -t {host} sudo keystead cluster install {host}{option}"));
     }

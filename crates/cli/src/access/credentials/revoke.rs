@@ -125,7 +125,10 @@ pub async fn readmit(arguments: &ReadmitArguments) -> Result<()> {
         ReadmitPerson { issuer: arguments.issuer.clone(), subject: arguments.subject.clone() };
     arguments.connection.connect().await?.call(&request).await?;
     let subject = escape_controls(&request.subject);
-    output::print_line(&format!("{subject} can sign in again. Earlier credentials stay ended."))
+    output::print_result(
+        &format!("{subject} can sign in again. Earlier credentials stay ended."),
+        &json!({ "Issuer": request.issuer, "Subject": request.subject }),
+    )
 }
 
 fn row(credential: &Credential) -> Value {

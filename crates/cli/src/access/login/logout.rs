@@ -8,6 +8,7 @@ use keystead_aws_client::{Trust, endpoints, settings};
 use keystead_terminal::output;
 use keystead_terminal::process::harden_process;
 use keystead_terminal::prompt::eprint_line;
+use serde_json::json;
 
 use super::record::{LockedRecord, Record};
 
@@ -15,13 +16,13 @@ use super::record::{LockedRecord, Record};
 #[derive(Args)]
 pub struct LogoutArguments {
     /// AWS profile that `keystead login` has written.
-    #[arg(long, env = "AWS_PROFILE", default_value = "keystead", value_name = "NAME")]
+    #[arg(long, env = "AWS_PROFILE", default_value = "keystead", value_name = "PROFILE")]
     profile: String,
     /// Endpoint of the service; default: that of the sign-in, else the profile's.
     #[arg(long, alias = "endpoint", value_name = "URL", value_parser = settings::parse_endpoint)]
     endpoint_url: Option<Uri>,
     /// Region; default: that of the sign-in, else AWS_REGION, else the profile's.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "REGION")]
     region: Option<String>,
 }
 
@@ -32,7 +33,8 @@ pub async fn run(arguments: LogoutArguments) -> Result<()> {
     settings::select_for_login(&name);
     let (path, saved) = (profile.sign_in_path()?, profile.credentials()?);
     if saved.is_none() && !path.exists() {
-        return output::print_escaped(&format!("Profile {name} is not signed in."));
+        output::print_escaped(&format!("Profile {name} is not signed in."))?;
+        return output::print_json_result(&json!({ "Profile": name, "WasSignedIn": false }));
     }
     let locked = LockedRecord::open(&path).await?;
     let recorded = locked.read()?;
@@ -72,7 +74,8 @@ pub async fn run(arguments: LogoutArguments) -> Result<()> {
     if failures.is_empty() {
         profile.clear()?;
         locked.remove()?;
-        return output::print_escaped(&format!("Profile {name} is signed out."));
+        output::print_escaped(&format!("Profile {name} is signed out."))?;
+        return output::print_json_result(&json!({ "Profile": name, "WasSignedIn": true }));
     }
     // Without a record, the endpoint is only a guess, so the profile keeps its session.
     if has_record {

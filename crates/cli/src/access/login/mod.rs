@@ -19,6 +19,7 @@ use keystead_sign_in::{Cause, Provider, Session, Tokens};
 use keystead_terminal::output;
 use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::{SessionName, UnixMillis};
+use serde_json::json;
 
 use crate::arguments::provider::{ProviderArguments, Registration};
 use crate::arguments::role::RoleArguments;
@@ -51,7 +52,7 @@ pub struct LoginArguments {
     #[command(flatten)]
     role: RoleArguments,
     /// AWS profile to write the credentials to, in the shared credentials file.
-    #[arg(long, env = "AWS_PROFILE", default_value = "keystead", value_name = "NAME")]
+    #[arg(long, env = "AWS_PROFILE", default_value = "keystead", value_name = "PROFILE")]
     profile: String,
 }
 
@@ -122,7 +123,13 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
             credentials["Expiration"].as_str().unwrap_or_default().to_owned()
         }
     };
-    output::print_escaped(&format!("Profile {name} is signed in until {until}."))
+    output::print_escaped(&format!("Profile {name} is signed in until {until}."))?;
+    output::print_json_result(&json!({
+        "Profile": name,
+        "RoleArn": role.role_arn,
+        "Expiration": until,
+        "Renews": renew_for.is_some(),
+    }))
 }
 
 fn credential_process(record: &Path) -> Result<[String; 4]> {

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Subcommand;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_terminal::output::{self, OutputFormat, print_line};
+use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
 use keystead_types::{ClusterId, Region, UnixMillis};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -76,17 +76,24 @@ pub async fn run(command: RegionCommand) -> Result<()> {
     match command {
         RegionCommand::Card(arguments) => print_card(arguments).await,
         RegionCommand::Peer(PeerCommand::Add { region, card, endpoints }) => {
-            let peer = Some(read_card(&card)?);
+            let card = read_card(&card)?;
+            let result = json!({
+                "Region": card.region,
+                "ClusterId": format_cluster_id(&card.cluster_id),
+                "Endpoints": endpoints.join(" "),
+            });
+            let peer = Some(card);
             let request =
                 proto::AddRegionPeerRequest { region: region.region_name(), peer, endpoints };
             region.connect().await?.api().add_region_peer(request).await.into_message()?;
-            Ok(())
+            print_json_result(&result)
         }
         RegionCommand::Peer(PeerCommand::Remove { region, peer }) => {
             let peer = peer.to_string();
+            let result = json!({ "Region": peer });
             let request = proto::RemoveRegionPeerRequest { region: region.region_name(), peer };
             region.connect().await?.api().remove_region_peer(request).await.into_message()?;
-            Ok(())
+            print_json_result(&result)
         }
         RegionCommand::Peer(PeerCommand::List(arguments)) => list_peers(arguments).await,
         RegionCommand::FailOver(arguments) => fail_over::run(arguments).await,
@@ -104,7 +111,7 @@ async fn print_card(arguments: RegionArguments) -> Result<()> {
         identity: STANDARD.encode(card.identity),
         authority: STANDARD.encode(card.authority),
     };
-    print_line(&serde_json::to_string_pretty(&card)?)
+    print_result(&serde_json::to_string_pretty(&card)?, &json!(card))
 }
 
 fn read_card(path: &Path) -> Result<proto::RegionCard> {
