@@ -2,8 +2,6 @@
 //! unchanged. The file is written as UTF-8 without a byte order mark, which AWS tools need.
 
 use std::fs::{self};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use keystead_crypto::fips;
 use keystead_region::watched::watched;
 use tempfile::TempDir;
@@ -149,7 +149,7 @@ pub enum XksCommand {
 
 /// Returns the tree of commands with its help.
 pub fn program() -> clap::Command {
-    command_line::complete(<Arguments as clap::CommandFactory>::command())
+    command_line::complete(Arguments::command())
 }
 
 impl Command {

@@ -17,7 +17,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::FromArgMatches;
+use clap::{CommandFactory, FromArgMatches};
 use keystead_admin_api::client::AdminClientError;
 use keystead_aws_client::{ServiceError, UnfinishedChange, error_code};
 use keystead_config::{FipsSettings, outbound_proxy_from_env};
@@ -94,9 +94,8 @@ pub fn run(commit: &'static str) -> ExitCode {
 fn parse_arguments(commit: &str) -> (Command, Option<String>) {
     let module = fips::module().map(|module| format!(" with {module}")).unwrap_or_default();
     let version: &str = format!("{VERSION} (commit {commit}){module}").leak();
-    let (program, words) =
-        (commands::program().version(version), Vec::from_iter(std::env::args_os()));
-    match command_line::parse(&program, words.clone()) {
+    let words = Vec::from_iter(std::env::args_os());
+    match command_line::parse(&|| Arguments::command().version(version), words.clone()) {
         Ok(Request::Help(page)) => {
             // A reader such as `head` may have seen enough.
             let _ = output::print_line(page.trim_end());

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
-use clap::{ArgMatches, Command, FromArgMatches};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 
 use crate::command_line::{self, Request, examples, spellings, tree};
 use crate::commands::{Arguments, program};
@@ -13,8 +13,8 @@ fn split(line: &str) -> Vec<OsString> {
 }
 
 /// Returns the path of the command that a line runs, and that command's arguments.
-fn parse(program: &Command, line: &str) -> (String, ArgMatches) {
-    let mut matches = match command_line::parse(program, split(line)) {
+fn parse(line: &str) -> (String, ArgMatches) {
+    let mut matches = match command_line::parse(&Arguments::command, split(line)) {
         Ok(Request::Run { matches, .. }) => matches,
         Ok(Request::Help(_)) => panic!("{line} is a page of help"),
         Err(mistake) => panic!("{line}: {}", mistake.error),
@@ -48,20 +48,19 @@ fn clap_accepts_the_tree() {
 
 #[test]
 fn every_command_has_an_example_of_itself_in_the_present_spelling() {
-    let program = program();
+    let mut program = program();
+    program.build();
     for (path, _) in all_commands(&program, "") {
         let lines = examples::of(&path).filter(|line| !line.starts_with('#'));
         let mut has_own = false;
         for call in lines.flat_map(calls_in) {
-            let (called, _) = parse(&program, call);
+            let (called, _) = parse(call);
             has_own |= format!("{called} ").starts_with(format!("{path} ").trim_start());
             assert!(
                 call.starts_with(&format!("keystead {called}")),
                 "{call} has an earlier spelling"
             );
-            let mut built = program.clone();
-            built.build();
-            let command = tree::find(&built, &split(call)).command;
+            let command = tree::find(&program, &split(call)).command;
             for option in call.split(' ').filter_map(|word| word.strip_prefix("--")) {
                 assert!(
                     tree::option(command, option).is_some_and(|it| !it.is_hide_set()),
@@ -76,7 +75,7 @@ fn every_command_has_an_example_of_itself_in_the_present_spelling() {
 #[test]
 fn the_first_screen_is_short_and_each_other_command_is_in_its_group_and_in_the_full_list() {
     let program = program();
-    let Ok(Request::Help(all)) = command_line::parse(&program, split("keystead help --all")) else {
+    let Ok(Request::Help(all)) = command_line::parse(&Arguments::command, split("keystead help --all")) else {
         panic!("there is no list of all commands");
     };
     for (path, _) in tree::runnable(&program, "") {
@@ -126,20 +125,18 @@ fn an_option_takes_the_same_kind_of_value_in_every_command() {
 
 #[test]
 fn an_earlier_spelling_runs_the_same_command() {
-    let program = program();
     for (earlier, present) in spellings::MOVED {
         let lines = examples::of(present).flat_map(calls_in);
         let call = lines
             .into_iter()
             .find(|call| call.starts_with(&format!("keystead {present}")))
             .unwrap();
-        assert_eq!(parse(&program, &call.replacen(present, earlier, 1)).0, parse(&program, call).0);
+        assert_eq!(parse(&call.replacen(present, earlier, 1)).0, parse(call).0);
     }
 }
 
 #[test]
 fn key_is_the_operators_file_where_it_was_in_earlier_releases() {
-    let program = program();
     let remote = "--address a:9473 --ca ca.pem";
     for (line, file, key) in [
         (
@@ -157,7 +154,7 @@ fn key_is_the_operators_file_where_it_was_in_earlier_releases() {
         (format!("cluster status {remote} --cert c --key k"), Some("k"), None),
         ("audit search --key alias/a".to_owned(), None, Some("alias/a")),
     ] {
-        let (_, matches) = parse(&program, &format!("keystead {line}"));
+        let (_, matches) = parse(&format!("keystead {line}"));
         let value =
             |id| matches.try_get_raw(id).ok().flatten().and_then(|mut it| it.next()?.to_str());
         assert_eq!((value("operator_key"), value("key_id")), (file, key), "{line}");
@@ -166,7 +163,6 @@ fn key_is_the_operators_file_where_it_was_in_earlier_releases() {
 
 #[test]
 fn a_mistake_gets_the_command_that_was_meant() {
-    let program = program();
     for (typed, meant) in [
         ("keys list", "key list"),
         ("kye list", "key list"),
@@ -189,7 +185,7 @@ fn a_mistake_gets_the_command_that_was_meant() {
         ("user delete ann --force", "user delete ann --yes"),
         ("key list --output jsn", "key list --output json"),
     ] {
-        let Err(mistake) = command_line::parse(&program, split(&format!("keystead {typed}")))
+        let Err(mistake) = command_line::parse(&Arguments::command, split(&format!("keystead {typed}")))
         else {
             panic!("{typed} is no mistake");
         };
@@ -203,7 +199,7 @@ fn a_mistake_gets_the_command_that_was_meant() {
 
 #[test]
 fn an_incomplete_command_gets_its_examples() {
-    let Err(mistake) = command_line::parse(&program(), split("keystead key allow alias/a")) else {
+    let Err(mistake) = command_line::parse(&Arguments::command, split("keystead key allow alias/a")) else {
         panic!("the command needs a user, a group or a role");
     };
     assert!(mistake.advice.contains("Examples:") && mistake.advice.contains("--user"));

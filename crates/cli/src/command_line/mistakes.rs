@@ -41,7 +41,7 @@ const MAX_PATH_WORDS: usize = 3;
 const MAX_SUGGESTIONS: usize = 3;
 
 pub(super) fn explain(program: &Command, words: &[OsString], mut error: clap::Error) -> Mistake {
-    if !error.use_stderr() || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         return Mistake { error, advice: String::new() };
     }
     let named = tree::find(program, words);
@@ -64,6 +64,7 @@ pub(super) fn explain(program: &Command, words: &[OsString], mut error: clap::Er
         advice.insert_str(0, "You probably mean:");
         // clap compares only the names within one group.
         error.remove(ContextKind::SuggestedSubcommand);
+        error.remove(ContextKind::Suggested);
     }
     Mistake { error, advice: format!("\n{advice}\n") }
 }

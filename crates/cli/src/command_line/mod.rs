@@ -34,24 +34,35 @@ pub struct Mistake {
 
 /// Adds what every command has to the tree that the commands have declared.
 pub fn complete(program: Command) -> Command {
-    tree::map(program, &|command, path| {
-        let command = result_format::add_options(spellings::add_aliases(command), path);
-        examples::add(help::arrange(command, path), path)
-    })
+    tree::map(program, &complete_one)
 }
 
-/// `words` begins with the name of the program.
-pub fn parse(program: &Command, words: Vec<OsString>) -> Result<Request, Mistake> {
-    if let Some(page) = help::page_of_all(program, &words) {
+fn complete_one(command: Command, path: &str) -> Command {
+    let command = result_format::add_options(spellings::add_aliases(command), path);
+    examples::add(help::arrange(command, path), path)
+}
+
+/// `declare` returns the tree that the commands have declared. `words` begins with the name of the program.
+pub fn parse(declare: &dyn Fn() -> Command, words: Vec<OsString>) -> Result<Request, Mistake> {
+    let is_help = words.get(1).is_some_and(|first| first == "help");
+    if is_help && let Some(page) = help::page_of_all(&complete(declare()), &words) {
         return Ok(Request::Help(page));
     }
-    let words = spellings::to_current(program, words);
-    match program.clone().try_get_matches_from(&words) {
+    let program = declare();
+    let words = spellings::to_current(&program, words);
+    // Completing all commands would slow every start, so only the named one is completed.
+    let named = tree::find(&program, &words).path;
+    let mut program = match words.iter().any(|word| word == "help") {
+        true => complete(program),
+        false => tree::map_one(program, &named, &complete_one),
+    };
+    match program.try_get_matches_from_mut(&words) {
         Ok(matches) => Ok(Request::Run {
             wants_json: result_format::wants_json(&matches),
-            alias_tip: mistakes::alias_tip(program, &words, &matches),
+            alias_tip: mistakes::alias_tip(&program, &words, &matches),
             matches,
         }),
-        Err(error) => Err(mistakes::explain(program, &words, error)),
+        Err(error) if !error.use_stderr() => Err(Mistake { error, advice: String::new() }),
+        Err(error) => Err(mistakes::explain(&complete(declare()), &words, error)),
     }
 }

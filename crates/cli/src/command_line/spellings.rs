@@ -50,7 +50,13 @@ pub(super) fn add_aliases(command: Command) -> Command {
 /// Returns the command line in the present spelling.
 pub(super) fn to_current(program: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
     let is_help = words.get(1).is_some_and(|first| first == "help");
+    let given = words.clone();
     move_command(&mut words, 1 + usize::from(is_help), is_help);
+    // A group's name alone stands for its old task only if variables give all that the task needs.
+    let is_bare_group = matches!(&given[..], [_, name] if program.find_subcommand(name).is_some());
+    if is_bare_group && words != given && program.clone().try_get_matches_from(&words).is_err() {
+        return given;
+    }
     let named = tree::find(program, &words);
     let has = |id| named.command.get_arguments().any(|argument| argument.get_id() == id);
     if has(OPERATOR_KEY) && tree::option(named.command, "key").is_some() {

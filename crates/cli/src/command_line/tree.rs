@@ -20,6 +20,15 @@ pub fn map(program: Command, change: &dyn Fn(Command, &str) -> Command) -> Comma
     map_at(program, "", change)
 }
 
+/// Applies `change` only to the command at `path`.
+pub fn map_one(program: Command, path: &str, change: &dyn Fn(Command, &str) -> Command) -> Command {
+    fn descend(command: Command, names: &[&str], change: &dyn Fn(Command) -> Command) -> Command {
+        let Some((name, rest)) = names.split_first() else { return change(command) };
+        command.mut_subcommands(|inner| if inner.get_name() == *name { descend(inner, rest, change) } else { inner })
+    }
+    descend(program, &Vec::from_iter(path.split_whitespace()), &|command| change(command, path))
+}
+
 /// Returns the commands that do something, with their paths. Mere groups are left out.
 pub fn runnable<'a>(command: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
     let mut found =
@@ -44,7 +53,7 @@ pub fn find<'a>(program: &'a Command, words: &[OsString]) -> Named<'a> {
     while let Some(word) = words.get(position).and_then(|word| word.to_str()) {
         position += 1;
         if let Some(inner) = named.command.find_subcommand(word) {
-            named = Named { command: inner, path: join(&named.path, word), end: position };
+            named = Named { command: inner, path: join(&named.path, inner.get_name()), end: position };
         } else if let Some(name) = word.strip_prefix("--").filter(|name| !name.is_empty()) {
             // An option of a group may stand before the verb.
             let takes_value =

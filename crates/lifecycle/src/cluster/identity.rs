@@ -1,7 +1,7 @@
 //! This node's certificate and key, in the subdirectory `peer` of its data directory.
 
 use std::fs::{self};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
