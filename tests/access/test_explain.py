@@ -1,4 +1,4 @@
-"""`keystead explain` says what happens: for each question it is asked, the call is made too."""
+"""`keystead access explain` says what happens: for each question it is asked, the call is made too."""
 
 import json
 import subprocess
@@ -58,7 +58,7 @@ def operator(own_node):
 
 @pytest.fixture
 def explain(operator):
-    """The exit status of `keystead explain` and what it says as JSON."""
+    """The exit status of `keystead access explain` and what it says as JSON."""
 
     def ask(principal, action, key, *context, account=None):
         more = [argument for value in context for argument in ("--context", value)]

@@ -1,4 +1,4 @@
-"""`keystead apply`: what a file declares comes to be, and nothing else happens."""
+"""`keystead access apply`: what a file declares comes to be, and nothing else happens."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""OIDC providers that a file of `keystead apply` declares."""
+"""OIDC providers that a file of `keystead access apply` declares."""
 
 import pytest
 from support.declaring import signs

@@ -1,4 +1,4 @@
-"""`keystead apply`: files that are refused, which change nothing."""
+"""`keystead access apply`: files that are refused, which change nothing."""
 
 import json
 

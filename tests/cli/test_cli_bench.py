@@ -1,4 +1,4 @@
-"""`keystead bench`: its figures agree with the node, and it leaves no key behind."""
+"""`keystead cluster bench`: its figures agree with the node, and it leaves no key behind."""
 
 import json
 import re

@@ -77,11 +77,11 @@ class Site(abc.ABC):
         return sorted(one["Name"] for one in status.get("Members", []) if one["Voter"])
 
     def missing(self) -> list[str]:
-        report = json.loads(self.on_laptop("keystead report --json"))
+        report = json.loads(self.on_laptop("keystead cluster report --json"))
         return [row["Step"] for row in report["MissingForProduction"]]
 
     def await_archive(self) -> None:
-        schedule = "keystead backup schedule | grep LostWithSite"
+        schedule = "keystead backup status | grep LostWithSite"
         eventually(lambda: "no change" in self.on_laptop(schedule))
 
     def set_up(self) -> None:
@@ -96,8 +96,8 @@ class Site(abc.ABC):
         assert "KeysDigest" in self.follow(PRODUCTION, "The archive")
         self.on_laptop("cp prod/recovery-kit.txt .")
         assert "still here\n" in [self.enter(line) for line in all_commands(DRILL)]
-        from_laptop = self.on_laptop("keystead report")
-        for report in (from_laptop, self.run("kms-1", "sudo keystead report")):
+        from_laptop = self.on_laptop("keystead cluster report")
+        for report in (from_laptop, self.run("kms-1", "sudo keystead cluster report")):
             sections = [line for line in report.splitlines() if line]
             assert len(sections) >= 5 and all(line.endswith("none.") for line in sections), report
 

@@ -101,7 +101,7 @@ class RecoverySite(Namespaces):
     def await_all_voters(self):
         self.await_serving(*NODES)
         for name in NODES:
-            node_id = re.search(r"(?m)^Node +(\w+)", self.run(name, "keystead status"))[1]
+            node_id = re.search(r"(?m)^Node +(\w+)", self.run(name, "keystead node status"))[1]
             self.await_output(
                 "kms-0", f"keystead cluster status | awk '/{node_id}/ {{print $5}}'", "true"
             )

@@ -143,8 +143,8 @@ def test_a_lockout(node, text):
 
 @pytest.mark.runs(NODE_DOWN, "A node is sealed", IS_READY)
 def test_a_sealed_node(node, text):
-    node.run("keystead seal now")
-    eventually(lambda: "is sealed" in node.run("keystead status 2>&1 || true"))
+    node.run("keystead node seal")
+    eventually(lambda: "is sealed" in node.run("keystead node status 2>&1 || true"))
     node.follow(text(NODE_DOWN, "A node is sealed"))
     node.await_ready()
     node.follow(text(NODE_DOWN, IS_READY))

@@ -30,8 +30,8 @@ def node(configured):
 
 
 def copies(node):
-    """What `keystead backup schedule` says of each place."""
-    said = json.loads(node.run("keystead backup schedule --output json"))
+    """What `keystead backup status` says of each place."""
+    said = json.loads(node.run("keystead backup status --output json"))
     return {copy["Place"]: copy for copy in said["Copies"]}
 
 

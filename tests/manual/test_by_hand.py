@@ -14,7 +14,7 @@ S3 = "aws --endpoint-url https://s3.example --region eu-central-1 --ca-bundle ca
 
 
 def missing(node):
-    report = json.loads(node.run("keystead report --json"))
+    report = json.loads(node.run("keystead cluster report --json"))
     return [row["Step"] for row in report["MissingForProduction"]]
 
 

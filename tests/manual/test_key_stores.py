@@ -1,4 +1,4 @@
-"""Custom key stores, with SoftHSM and with `keystead xks` as the proxy."""
+"""Custom key stores, with SoftHSM and with `keystead xks serve` as the proxy."""
 
 import json
 

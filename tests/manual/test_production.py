@@ -117,11 +117,11 @@ def test_the_report_is_clean_and_the_kit_brings_the_site_back(site):
     assert "alias/first" in listed and "AWS_ENDPOINT_URL is not used" in listed
     aws = "AWS_CONFIG_FILE=prod/admin/aws-config aws --profile admin"
     key = json.loads(site.on_laptop(f"{aws} kms list-keys"))["Keys"][0]["KeyArn"]
-    who_can = f"keystead who-can --action kms:Decrypt --key-id {key}"
+    who_can = f"keystead access who-can --action kms:Decrypt --key {key}"
     assert "user/admin" in site.on_laptop(who_can)
     assert "user/admin" in site.run("kms-0", f"sudo {who_can}")
-    asked = site.on_laptop("keystead status --address kms-1.example:9473 | grep ^Node")
-    assert asked == site.run("kms-1", "sudo keystead status | grep ^Node")
+    asked = site.on_laptop("keystead node status --address kms-1.example:9473 | grep ^Node")
+    assert asked == site.run("kms-1", "sudo keystead node status | grep ^Node")
 
     kit = site.on_laptop("cat prod/recovery-kit.txt")
     ciphertext = site.on_laptop("cat first.txt")
@@ -152,10 +152,10 @@ def test_an_auditor_needs_only_a_reader_and_security_audit(site):
     site.exports = as_administrator
     exclude, *others = commands(OPERATORS, "Exclude an operator")
     site.enter(exclude)
-    assert "is excluded" in site.on_laptop("! keystead status --profile ./carol 2>&1")
+    assert "is excluded" in site.on_laptop("! keystead node status --profile ./carol 2>&1")
     for line in others:
         site.enter(line)
-    site.on_laptop("keystead status --profile ./carol")
+    site.on_laptop("keystead node status --profile ./carol")
 
 
 @pytest.mark.slow
@@ -166,7 +166,7 @@ def test_the_kit_renews_replaces_and_adds(site):
     site.follow(CERTIFICATES, "Renew the certificates")
     renewed = site.on_laptop("cat renewed/machines/kms-0.example/tls.crt")
     eventually(lambda: site.on_laptop(served) == renewed)
-    site.on_laptop("KEYSTEAD_PROFILE=renewed/admin keystead status")
+    site.on_laptop("KEYSTEAD_PROFILE=renewed/admin keystead node status")
 
     eventually(lambda: len(site.voters()) == 3)
     site.replace("kms-2", "kms-3")

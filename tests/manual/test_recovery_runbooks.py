@@ -81,7 +81,7 @@ def test_one_disk_and_then_the_majority_is_lost(site):
     site.systemctl("kill", *OTHERS)
     for name in OTHERS:
         site.run(name, f"rm -r {DATA}/*")
-    status = site.await_output(FIRST, "keystead status", "no leader")
+    status = site.await_output(FIRST, "keystead node status", "no leader")
     assert_shown(LOST_DATA, "The majority is lost", status)
     as_pod = "KEYSTEAD_HELM_RELEASE=keystead KEYSTEAD_HELM_NAMESPACE=keystead"
     plan = site.run(FIRST, f"{as_pod} keystead recover --plan")
@@ -99,7 +99,7 @@ def test_a_drill_and_then_the_site_is_lost(site):
     site.replace("drill")
     for step in "1234":
         site.step(DRILL, step, "laptop")
-    assert "a drill" not in site.run(FIRST, "keystead report")
+    assert "a drill" not in site.run(FIRST, "keystead cluster report")
 
     site.on_laptop("rm -r prod")
     site.replace(*NODES)
@@ -117,7 +117,7 @@ def test_all_disks_are_rolled_back(site):
     site.systemctl("kill", *NODES)
     site.roll_back(*NODES)
     for name in NODES:
-        site.await_output(name, "keystead status", "this cluster was rolled back")
+        site.await_output(name, "keystead node status", "this cluster was rolled back")
     stop_and_recover(site, FIRST, "All disks were rolled back")
     start_and_add_members(site)
     assert_decrypts(site, "first", "later")
@@ -138,8 +138,8 @@ def test_the_history_forks(site):
     forked_key = new_key(site, "forked", "kms-1")
     site.systemctl("start", FIRST)
     for name in NODES:
-        site.await_output(name, "keystead status | grep 'Cause of the fork'", "Members")
-    status = site.await_output(FIRST, "keystead status", "now have different")
+        site.await_output(name, "keystead node status | grep 'Cause of the fork'", "Members")
+    status = site.await_output(FIRST, "keystead node status", "now have different")
     assert_shown(LOST_DATA, "The history has forked", status)
 
     site.step(RECOVERY, "1", FIRST)
@@ -189,10 +189,10 @@ def test_a_member_diverges_and_then_lacks_space(site):
         f"""--key {key} --policy '{{"Statement": [{statement}]}}'\nchown -R keystead: {DATA}""",
     )
     site.systemctl("start", FIRST)
-    site.await_output(FIRST, "keystead status | grep 'Diverged at *[0-9]'", "Diverged at")
-    assert_shown(*DIVERGED, site.run(FIRST, "keystead status"))
+    site.await_output(FIRST, "keystead node status | grep 'Diverged at *[0-9]'", "Diverged at")
+    assert_shown(*DIVERGED, site.run(FIRST, "keystead node status"))
     former_state = re.search(r"\S+\.backup", site.step(DIVERGED, "1", FIRST))[0]
-    site.await_output(FIRST, "keystead status", "agrees")
+    site.await_output(FIRST, "keystead node status", "agrees")
     for step in "23":
         site.step(DIVERGED, step, FIRST, FILE=former_state)
 
@@ -212,7 +212,7 @@ def test_a_member_diverges_and_then_lacks_space(site):
 def test_the_archive_fails_and_then_is_damaged(site):
     site.store.run("ip link set eth0 down")
     new_key(site, "second")
-    site.await_output(FIRST, "keystead backup schedule", "segments: ")
+    site.await_output(FIRST, "keystead backup status", "segments: ")
     site.step(FAILING, "1", FIRST)
     site.step(BACKUPS, "Back up", FIRST)
     site.store.run("ip link set eth0 up")

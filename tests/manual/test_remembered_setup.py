@@ -91,7 +91,7 @@ def test_one_machine_and_then_all_get_new_names(site):
         eventually(lambda: recorded_names(site) == hosts)
         assert site.on_laptop("keystead key decrypt <first.txt") == "still here\n"
         for host in hosts:
-            site.on_laptop(f"keystead status --address {host}:9473")
+            site.on_laptop(f"keystead node status --address {host}:9473")
 
     hosts = name_in_dns(["kms-0", "kms-1", "safe-2"])
     for line in commands(MEMBERS, "Rename or move machines"):

@@ -78,7 +78,7 @@ def test_seals(cluster, text):
     [rotate] = text("docs/operate/seals.md", "Rotate the root key")
     leader.run(rotate, ["yes"])
     leader.run("keystead seal add --passphrase", ["open sesame, please", "open sesame, please"])
-    sealed.run("keystead seal now", ["yes"])
+    sealed.run("keystead node seal", ["yes"])
     by_people, by_member = text("docs/operate/seals.md", "Unseal a node")
 
     def is_sealed():
@@ -87,7 +87,7 @@ def test_seals(cluster, text):
 
     eventually(is_sealed)
     sealed.run(by_people, ["open sesame, please"])
-    sealed.run("keystead seal now", ["yes"])
+    sealed.run("keystead node seal", ["yes"])
     eventually(is_sealed)
     on_member, on_sealed = by_member.replace("NODE", "kms-1").splitlines()
     leader.run(on_member)

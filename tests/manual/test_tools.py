@@ -24,7 +24,7 @@ def test_the_plugin_works_with_the_key_and_the_settings(configured, text):
     for name in ("credentials", "ca.pem"):
         control_plane.write(f"/etc/keystead-kms/{name}", node.read(f"{node.folder}/{name}"))
     control_plane.run(*text(KUBERNETES, "Run the plugin", "ini"))
-    control_plane.serve("keystead kubernetes kms $OPTIONS --timeout 30s")
+    control_plane.serve("keystead kubernetes serve $OPTIONS --timeout 30s")
     eventually(lambda: "the key works" in control_plane.read("/tmp/served"))
 
 

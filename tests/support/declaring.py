@@ -1,4 +1,4 @@
-"""Files of `keystead apply`, operators who apply them, and what an account has then."""
+"""Files of `keystead access apply`, operators who apply them, and what an account has then."""
 
 import contextlib
 import json
@@ -206,7 +206,7 @@ def operator(own_server, tmp_path):
 
 
 class Terminal:
-    """`keystead apply` at a terminal."""
+    """`keystead access apply` at a terminal."""
 
     def __init__(self, operator, *arguments):
         self.screen, terminal = pty.openpty()

@@ -70,7 +70,7 @@ def test_another_kms(new_namespace):
 @pytest.mark.runs("docs/recover/helm-runbooks.md", "Unseal by shares")
 def test_shares(here):
     def unseal(pod):
-        status = f"kubectl exec {pod} -- keystead status"
+        status = f"kubectl exec {pod} -- keystead node status"
         here.until(lambda: pod not in here.ready_pods() and "sealed" in here.attempt(status).stdout)
         for share in shares:
             here.sh(command.replace("keystead-2", pod), f"{share}\n")

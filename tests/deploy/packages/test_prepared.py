@@ -48,9 +48,9 @@ def test_a_prepared_node_serves_and_no_repetition_changes_it():
             assert "InitCluster" in machine.run(command)
 
         machine.run("KEYSTEAD_PROFILE=other/admin keystead seal status --profile moved")
-        machine.run(f"keystead status --profile moved --address {machine.name}:9473")
+        machine.run(f"keystead node status --profile moved --address {machine.name}:9473")
         machine.run("mkdir keystead-data")
-        assert_refused("KEYSTEAD_PROFILE=moved keystead seal now", "both KEYSTEAD_PROFILE")
+        assert_refused("KEYSTEAD_PROFILE=moved keystead node seal", "both KEYSTEAD_PROFILE")
         created = machine.run("keystead app create billing --profile ./moved 2>&1 >/dev/null")
         assert "the system's CAs" in created
 
@@ -65,7 +65,7 @@ def test_the_unit_writes_backups_to_a_directory_and_the_site_comes_back_from_it(
         assert "cannot write backups to /srv/copies" in refusal
         machine.run(f"install -d -o keystead /srv/copies && {install} --create")
         machine.run("keystead key create --alias first --profile prod/admin")
-        archived = "keystead backup schedule | grep LostWithSite.*no.change"
+        archived = "keystead backup status | grep LostWithSite.*no.change"
         machine.run(f"timeout 60 sh -c 'until {archived}; do sleep 1; done'")
 
         machine.run("systemctl stop keystead && rm -rf /var/{lib,log,backups}/keystead/*")

@@ -138,4 +138,4 @@ def test_from_packages_to_production_and_back_from_a_lost_site(site):
     for line in other_machines:
         site.enter(line)
     assert "alias/first" in site.enter(check)
-    assert "keystead seal remove" in site.on_laptop("keystead report")
+    assert "keystead seal remove" in site.on_laptop("keystead cluster report")

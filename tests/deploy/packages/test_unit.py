@@ -32,8 +32,8 @@ def test_the_node_does_all_its_work(machine):
     lines = [line for line in report["Log"] if "this development build" not in str(line)]
     assert {line["level"] for line in lines if isinstance(line, dict)} == {"INFO"}
     assert any(line.startswith("process_open_fds") for line in report["Node"]["Metrics"])
-    machine.run("keystead seal now")
-    machine.until("keystead status | grep 'is sealed'")
+    machine.run("keystead node seal")
+    machine.until("keystead node status | grep 'is sealed'")
     machine.run("keystead unseal --automatic")
     machine.await_ready()
     machine.run(f"kill -KILL {PID}")

@@ -16,7 +16,7 @@ def bao(site):
 
 @pytest.fixture
 def transit(site):
-    return Vault(site.endpoint, site.run("keystead token --lasting").strip(), site.cluster.bundle)
+    return Vault(site.endpoint, site.run("keystead credentials token --lasting").strip(), site.cluster.bundle)
 
 
 def issue(site):

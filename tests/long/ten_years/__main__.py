@@ -73,7 +73,7 @@ class Years:
 
     def full_data_disk(self, host: str) -> None:
         self.site.fill(host, DATA)
-        eventually(lambda: "true" in self.site.run(host, "keystead status | grep '^Disk full'"))
+        eventually(lambda: "true" in self.site.run(host, "keystead node status | grep '^Disk full'"))
         self.work_without(host)
         self.judge.check_service()
         self.operator.attend("DiskFull")
@@ -98,7 +98,7 @@ class Years:
         self.judge.store(host)
         self.judge.revoke(host)
         # The archive may lack the last two seconds.
-        lag = "keystead backup schedule | grep LostWithSite"
+        lag = "keystead backup status | grep LostWithSite"
         eventually(lambda: "no change" in self.site.run(host, lag))
         self.site.destroy(*HOSTS)
         self.operator.attend("OperatorRenewalPaused")

@@ -145,7 +145,7 @@ class Judge:
 
 
 def status_as(operator: str, host: str) -> str:
-    return f"keystead status --profile ./{operator} --address {host}:9473"
+    return f"keystead node status --profile ./{operator} --address {host}:9473"
 
 
 def reached_by(protocol: str, hosts: Sequence[str]) -> Sequence[str]:

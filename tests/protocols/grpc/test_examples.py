@@ -80,7 +80,7 @@ def shell(server, tmp_path):
         assert done.returncode == 0, f"{commands}\n{done.stdout[-2000:]}\n{done.stderr[-2000:]}"
         return done.stdout
 
-    environment["KEYSTEAD_TOKEN"] = run("keystead token").strip()
+    environment["KEYSTEAD_TOKEN"] = run("keystead credentials token").strip()
     run.folder = folder
     return run
 

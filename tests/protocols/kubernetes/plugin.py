@@ -1,4 +1,4 @@
-"""`keystead kubernetes kms` in a process, with a key and a user of its own."""
+"""`keystead kubernetes serve` in a process, with a key and a user of its own."""
 
 import contextlib
 import functools

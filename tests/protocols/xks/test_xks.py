@@ -1,4 +1,4 @@
-"""`keystead xks`, with a client that is written from AWS's specification."""
+"""`keystead xks serve`, with a client that is written from AWS's specification."""
 
 import base64
 import contextlib

@@ -1,4 +1,4 @@
-"""What AWS's specification recommends for a proxy, in `keystead xks`: logs, checks and limits."""
+"""What AWS's specification recommends for a proxy, in `keystead xks serve`: logs, checks and limits."""
 
 import json
 import signal
