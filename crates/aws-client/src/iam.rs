@@ -28,26 +28,6 @@ impl Client {
         self.find_serving_machine().await;
         self.call_iam(action, fields).await.map_err(|error| mark_unfinished(action, error))
     }
-
-    /// Returns the items of the list `member`, from all pages.
-    pub async fn list_iam(
-        &self,
-        action: &str,
-        fields: &[(&str, &str)],
-        member: &str,
-    ) -> Result<Vec<Value>> {
-        let mut items = Vec::new();
-        let mut page = self.call_iam(action, fields).await?;
-        loop {
-            items.extend(page[member].as_array().cloned().unwrap_or_default());
-            if page["IsTruncated"] != "true" {
-                return Ok(items);
-            }
-            let marker = page["Marker"].as_str().context("a truncated list has no marker")?;
-            let next_fields = [fields, &[("Marker", marker)]].concat();
-            page = self.call_iam(action, &next_fields).await?;
-        }
-    }
 }
 
 /// An element whose end has not been read yet.

@@ -16,6 +16,8 @@ use keystead_types::lower_hex;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use crate::kms::Kms;
+
 const THROTTLED_ATTEMPTS: usize = 12;
 const THROTTLED_DELAY: Duration = Duration::from_millis(250);
 
@@ -121,17 +123,17 @@ impl Backend {
         self.kms_with_header(operation, input, header).await
     }
 
-    /// Makes a change. If another instance of the console has just sent the same confirmation, the
-    /// cluster takes this call for a retry.
-    pub async fn kms_once(
-        &self,
-        operation: &str,
-        input: &Value,
-        confirmation: &str,
-    ) -> Result<Value> {
+    /// Returns a KMS whose PutKeyPolicy replaces only the policy of this version.
+    pub fn if_policy(&self, version: &str) -> impl Kms {
+        WithHeader { backend: self, name: api::IF_POLICY_HEADER, value: Some(version.to_owned()) }
+    }
+
+    /// Returns a KMS for a confirmed change. If another instance of the console has just sent the
+    /// same confirmation, the cluster takes the call for a retry.
+    pub fn once(&self, confirmation: &str) -> impl Kms {
         let id = lower_hex(&sha256(confirmation.as_bytes())[..16]);
-        let header = (!confirmation.is_empty()).then_some(("amz-sdk-invocation-id", id.as_str()));
-        self.kms_with_header(operation, input, header).await
+        let value = (!confirmation.is_empty()).then_some(id);
+        WithHeader { backend: self, name: "amz-sdk-invocation-id", value }
     }
 
     async fn kms_with_header(
@@ -162,6 +164,25 @@ impl Backend {
     pub async fn admin(&self) -> Result<(AdminClient, &OperatorAccess)> {
         let operator = self.operator.as_ref().context("only operators can do this")?;
         Ok(((operator.connect)().await?, operator))
+    }
+}
+
+impl Kms for Backend {
+    async fn call_json(&self, operation: &'static str, input: &Value) -> Result<Value> {
+        self.kms_with_header(operation, input, None).await
+    }
+}
+
+struct WithHeader<'a> {
+    backend: &'a Backend,
+    name: &'static str,
+    value: Option<String>,
+}
+
+impl Kms for WithHeader<'_> {
+    async fn call_json(&self, operation: &'static str, input: &Value) -> Result<Value> {
+        let header = self.value.as_deref().map(|value| (self.name, value));
+        self.backend.kms_with_header(operation, input, header).await
     }
 }
 

@@ -10,6 +10,7 @@ use keystead_types::UnixMillis;
 use serde_json::{Map, Value, json};
 
 use crate::backend::Backend;
+use crate::pager::Pager;
 
 /// Stands in a table or a CSV file for what the caller may not read.
 pub const DENIED: &str = "(access denied)";
@@ -65,10 +66,11 @@ pub async fn read(
     shortfalls: &mut Shortfalls,
     mut visit: impl FnMut(Vec<Row>, (usize, usize)) -> Result<()>,
 ) -> Result<()> {
-    let (mut marker, mut count) = (Some(String::new()), 0);
-    while let Some(after) = marker {
-        let page = backend.review(&ListInventory { marker: after }).await?;
-        (marker, count) = (page.next_marker, count + page.keys.len());
+    let (mut pager, mut count) = (Pager::new("ListInventory"), 0);
+    while let Some(marker) = pager.next_page() {
+        let page = backend.review(&ListInventory { marker }).await?;
+        pager.continue_at(page.next_marker)?;
+        count += page.keys.len();
         shortfalls.gaps.extend(page.keys.iter().flat_map(gaps_of));
         let kept = page.keys.into_iter().filter(|key| filter.keeps(key));
         let rows = Vec::from_iter(kept.map(|key| Row::new(key, now)));

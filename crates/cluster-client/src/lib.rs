@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod backend;
+mod iam;
 pub mod inventory;
 pub mod key_users;
 mod kms;
@@ -17,6 +18,7 @@ pub mod version_use;
 pub mod words;
 
 pub use backend::{AccountAccess, AccountTrail, Backend, ClusterTrail, OperatorAccess};
-pub use kms::{Kms, Reply};
+pub use iam::IamLists;
+pub use kms::{Kms, Reply, to_millis};
 pub use new_key::NewKey;
 pub use public_key_use::public_key_warning;

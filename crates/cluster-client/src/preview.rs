@@ -4,6 +4,7 @@ use anyhow::Result;
 use keystead_review_api::{self as api, AccessChange, Difference, Operation};
 
 use crate::backend::Backend;
+use crate::pager::Pager;
 use crate::usage::{Usage, Use, Who};
 use crate::words::{Actions, Name, is_use};
 
@@ -210,9 +211,11 @@ async fn read_pages<O: Operation<Output = api::Preview>>(
     max_pages: usize,
     page: impl Fn(String) -> O,
 ) -> Result<api::Preview> {
-    let mut all = backend.review(&page(String::new())).await?;
+    let mut pager = Pager::new(O::NAME);
+    let mut all = backend.review(&page(pager.next_page().unwrap_or_default())).await?;
     for _ in 1..max_pages {
-        let Some(marker) = all.next_principal.take() else { break };
+        pager.continue_at(all.next_principal.take())?;
+        let Some(marker) = pager.next_page() else { break };
         let next = backend.review(&page(marker)).await?;
         all.changes.extend(next.changes);
         all.with_hidden_policies.extend(next.with_hidden_policies);

@@ -1,12 +1,13 @@
 //! Calls the operations for stored keys and for the certificates of KMIP clients.
 
 use anyhow::Result;
-use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_aws_client::{Client, error_code};
 use keystead_review_api::Operation;
 use keystead_review_api::stored_keys::{CHANGE_TARGET_PREFIX, Change};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::backend::{AccountAccess, Backend};
+use crate::backend::Backend;
+use crate::kms::Kms;
 
 pub async fn change<C: Change>(client: &Client, input: &C) -> Result<Value> {
     let target = format!("{CHANGE_TARGET_PREFIX}{}", C::NAME);
@@ -19,13 +20,10 @@ pub async fn change<C: Change>(client: &Client, input: &C) -> Result<Value> {
 }
 
 pub async fn list<O: Operation>(client: &Client, input: &O) -> Result<O::Output> {
-    Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None }
-        .review(input)
-        .await
+    Backend::of_client(client).review(input).await
 }
 
 /// Returns the ARN of a key that is named by its id, its ARN or an alias.
 pub async fn key_arn(client: &Client, key: &str) -> Result<String> {
-    let answer = client.call("DescribeKey", &json!({ "KeyId": key })).await?;
-    Ok(json_string_field(&answer["KeyMetadata"], "Arn").to_owned())
+    Ok(client.describe_key(key).await?.arn().to_owned())
 }

@@ -1,5 +1,7 @@
 //! How commands and pages write names, actions and commands.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use keystead_policy::Action;
 use keystead_policy::actions::KeyAccess;
 
@@ -109,8 +111,8 @@ pub fn command(words: &[&str]) -> String {
 }
 
 /// Converts the public key of GetPublicKey to PEM.
-pub fn public_key_pem(base64: &str) -> String {
-    pem("PUBLIC KEY", base64)
+pub fn public_key_pem(der: &[u8]) -> String {
+    pem("PUBLIC KEY", &STANDARD.encode(der))
 }
 
 pub fn pem(label: &str, base64: &str) -> String {

@@ -14,6 +14,7 @@ pub(crate) struct Change {
     pub title: String,
     pub consequence: &'static str,
     pub operation: &'static str,
+    /// It is JSON, because a new key's has the user's own texts, and also travels in a rehearsal.
     pub input: Value,
     pub command: String,
     /// Whether applications can no longer use the key afterwards.

@@ -1,13 +1,19 @@
 //! Fills a development node with a small example, through the API.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result};
+use keystead_api::kms::{
+    CreateGrantRequest, CreateKeyRequest, DataKeySpec, DecryptRequest, EnableKeyRotationRequest,
+    EncryptRequest, GenerateDataKeyRequest, GrantOperation, KeySpec, KeyUsageType,
+    RotateKeyOnDemandRequest, ScheduleKeyDeletionRequest, Tag,
+};
 use keystead_aws_client::sts::{element_text, parse_credentials};
 use keystead_aws_client::{Client, Credentials, error_code};
+use keystead_cluster_client::Kms;
 use serde_json::{Value, json};
 
 const IAM_VERSION: &str = "2010-05-08";
-/// "Hello" in base64.
-const MESSAGE: &str = "SGVsbG8=";
 
 /// Does nothing if the account has the example already.
 pub async fn fill(root: &Client) -> Result<()> {
@@ -19,8 +25,8 @@ pub async fn fill(root: &Client) -> Result<()> {
     let people = demo.create_people().await?;
     demo.create_keys().await?;
     use_keys(&people).await?;
-    let arn = root.call("DescribeKey", &json!({ "KeyId": "alias/legacy-sessions" })).await?["KeyMetadata"]["Arn"].take();
-    root.call("ScheduleKeyDeletion", &json!({ "KeyId": arn, "PendingWindowInDays": 14 }))
+    let key_id = root.describe_key("alias/legacy-sessions").await?.message.arn;
+    root.send(&ScheduleKeyDeletionRequest { key_id, pending_window_in_days: Some(14) })
         .await
         .map(drop)
 }
@@ -98,12 +104,17 @@ impl Demo<'_> {
     }
 
     /// Creates a key whose policy has these statements besides the usual one, and returns its ARN.
-    async fn key(&self, alias: &str, mut input: Value, statements: &[Value]) -> Result<Value> {
+    async fn key(
+        &self,
+        alias: &str,
+        mut request: CreateKeyRequest,
+        statements: &[Value],
+    ) -> Result<String> {
         let usual = self.allow("Account", "root", &["kms:*"]);
-        input["Policy"] = document(&[&[usual], statements].concat()).into();
-        let arn = self.root.call("CreateKey", &input).await?["KeyMetadata"]["Arn"].take();
-        self.root.call("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": arn })).await?;
-        Ok(arn)
+        request.policy = Some(document(&[&[usual], statements].concat()));
+        let created = self.root.send(&request).await?.message.key_metadata.unwrap_or_default();
+        self.root.create_alias(alias, created.arn()).await?;
+        Ok(created.arn().to_owned())
     }
 
     fn allow(&self, sid: &str, principal: &str, actions: &[&str]) -> Value {
@@ -111,7 +122,11 @@ impl Demo<'_> {
     }
 
     async fn create_keys(&self) -> Result<()> {
-        let about = |description: &str, team: &str| json!({ "Description": description, "Tags": [{ "TagKey": "team", "TagValue": team }] });
+        let about = |description: &str, team: &str| CreateKeyRequest {
+            description: Some(description.into()),
+            tags: vec![Tag { tag_key: Some("team".into()), tag_value: Some(team.into()) }],
+            ..Default::default()
+        };
         let mut billing =
             self.allow("Billing", "role/billing", &["kms:GenerateDataKey", "kms:Decrypt"]);
         billing["Condition"] =
@@ -124,40 +139,59 @@ impl Demo<'_> {
                 &[billing, reports],
             )
             .await?;
-        self.root.call("EnableKeyRotation", &json!({ "KeyId": payroll })).await?;
-        self.root.call("RotateKeyOnDemand", &json!({ "KeyId": payroll })).await?;
+        let rotation =
+            EnableKeyRotationRequest { key_id: Some(payroll.clone()), ..Default::default() };
+        self.root.send(&rotation).await?;
+        self.root.send(&RotateKeyOnDemandRequest { key_id: Some(payroll) }).await?;
         let backups = self
             .key("alias/backups", about("Nightly copies of the databases", "platform"), &[])
             .await?;
-        let grant = json!({ "KeyId": backups, "Name": "nightly", "GranteePrincipal": self.arn("role/backup"), "Operations": ["GenerateDataKey"] });
-        self.root.call("CreateGrant", &grant).await?;
+        let grant = CreateGrantRequest {
+            key_id: Some(backups),
+            name: Some("nightly".into()),
+            grantee_principal: Some(self.arn("role/backup")),
+            operations: vec![GrantOperation::GenerateDataKey.into()],
+            ..Default::default()
+        };
+        self.root.send(&grant).await?;
         let mut signing = about("Signs the packages", "platform");
-        (signing["KeySpec"], signing["KeyUsage"]) = ("ECC_NIST_P256".into(), "SIGN_VERIFY".into());
+        signing.set_key_spec(KeySpec::EccNistP256);
+        signing.set_key_usage(KeyUsageType::SignVerify);
         self.key("alias/releases", signing, &[self.allow("Deploy", "user/deploy", &["kms:Sign"])])
             .await?;
         let archive = self.key("alias/archive-2024", about("Closed books", "finance"), &[]).await?;
-        self.root.call("DisableKey", &json!({ "KeyId": archive })).await?;
+        self.root.disable_key(&archive).await?;
         self.key("alias/legacy-sessions", about("Of the former shop", "shop"), &[]).await.map(drop)
     }
 }
 
 async fn use_keys(People { alice, billing, reports, backup }: &People) -> Result<()> {
-    let context = json!({ "app": "billing" });
-    let data_key =
-        |alias| json!({ "KeyId": alias, "KeySpec": "AES_256", "EncryptionContext": context });
+    let context = BTreeMap::from([("app".to_owned(), "billing".to_owned())]);
+    let data_key = |alias: &str| GenerateDataKeyRequest {
+        key_id: Some(alias.into()),
+        key_spec: Some(DataKeySpec::Aes256.into()),
+        encryption_context: context.clone(),
+        ..Default::default()
+    };
+    let encrypt = EncryptRequest {
+        key_id: Some("alias/payroll".into()),
+        plaintext: Some("Hello".into()),
+        ..Default::default()
+    };
     for round in 0..6 {
-        let blob =
-            billing.call("GenerateDataKey", &data_key("alias/payroll")).await?["CiphertextBlob"]
-                .take();
-        let decrypt = json!({ "CiphertextBlob": blob, "EncryptionContext": context });
-        billing.call("Decrypt", &decrypt).await?;
+        let ciphertext_blob =
+            billing.send(&data_key("alias/payroll")).await?.message.ciphertext_blob;
+        let decrypt = DecryptRequest {
+            ciphertext_blob,
+            encryption_context: context.clone(),
+            ..Default::default()
+        };
+        billing.send(&decrypt).await?;
         if round % 2 == 0 {
-            alice
-                .call("Encrypt", &json!({ "KeyId": "alias/payroll", "Plaintext": MESSAGE }))
-                .await?;
-            backup.call("GenerateDataKey", &data_key("alias/backups")).await?;
+            alice.send(&encrypt).await?;
+            backup.send(&data_key("alias/backups")).await?;
             // This role may not decrypt, so that the example has something to find out.
-            let _ = reports.call("Decrypt", &decrypt).await;
+            let _ = reports.send(&decrypt).await;
         }
     }
     Ok(())

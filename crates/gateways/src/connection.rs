@@ -53,6 +53,17 @@ impl Connection {
     }
 }
 
+/// If the credentials of `call` are rejected, makes one more call, which must reload them.
+pub async fn retry_if_rejected<Retry: Future<Output = Result<Value>>>(
+    call: impl Future<Output = Result<Value>>,
+    retry: impl FnOnce() -> Retry,
+) -> Result<Value> {
+    match call.await {
+        Err(error) if has_rejected_credentials(&error) => retry().await,
+        result => result,
+    }
+}
+
 /// Returns whether a call may succeed with reloaded credentials.
 pub fn has_rejected_credentials(error: &anyhow::Error) -> bool {
     error_code(error).is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code))

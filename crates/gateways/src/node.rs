@@ -8,7 +8,7 @@ use keystead_aws_client::{endpoints, error_code, machines};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use crate::connection::{Connection, has_rejected_credentials};
+use crate::connection::{Connection, has_rejected_credentials, retry_if_rejected};
 
 pub struct Node {
     /// Without a URL, the variables and the profile name the endpoint.
@@ -39,12 +39,8 @@ impl Node {
         input: &Value,
         header: Option<(&'static str, &str)>,
     ) -> Result<Value> {
-        match self.call_once(operation, input, header).await {
-            Err(error) if has_rejected_credentials(&error) => {
-                self.call_once(operation, input, header).await
-            }
-            result => result,
-        }
+        let call = || self.call_once(operation, input, header);
+        retry_if_rejected(call(), call).await
     }
 
     async fn call_once(

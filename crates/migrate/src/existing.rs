@@ -8,13 +8,12 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail};
 use keystead_aws_client::{Client, error_code, sts};
-use keystead_cluster_client::{AccountAccess, Backend};
+use keystead_cluster_client::{Backend, Kms, to_millis};
 use keystead_crypto::copy_proof::CopyProof;
 use keystead_review_api::GetCaller;
 use keystead_terminal::output::print_line;
 use keystead_terminal::prompt::warn;
 use keystead_types::{KeyArn, KeyId};
-use serde_json::json;
 
 use super::key_users::KeyUsers;
 use super::source::retry_if_throttled;
@@ -48,7 +47,7 @@ fn client_for(client: &Client, key: &KeyArn) -> Client {
 
 /// Returns when the cluster was upgraded from release 0.4.0, in milliseconds, unless it has not been.
 async fn read_proofs_since(client: &Client) -> Result<Option<u64>> {
-    let backend = Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
+    let backend = Backend::of_client(client);
     match retry_if_throttled(async || backend.review(&GetCaller {}).await).await {
         Ok(caller) => Ok(caller.copy_proofs_since),
         Err(error) if error_code(&error) == Some("UnknownOperationException") => Ok(None),
@@ -119,12 +118,8 @@ impl ExistingKeys {
             self.proofs_since = Some(read_proofs_since(&client).await?);
         }
         let Some(since) = self.proofs_since.flatten() else { return Ok(true) };
-        let name = json!({ "KeyId": arn.to_string() });
-        match retry_if_throttled(async || client.call("DescribeKey", &name).await).await {
-            Ok(key) => {
-                let created = key["KeyMetadata"]["CreationDate"].as_f64();
-                Ok(created.is_some_and(|seconds| seconds * 1000.0 <= since as f64))
-            }
+        match retry_if_throttled(async || client.describe_key(&arn.to_string()).await).await {
+            Ok(key) => Ok(key.creation_date.is_some_and(|created| to_millis(created).0 <= since)),
             Err(error) if error_code(&error) == Some("AccessDeniedException") => Ok(false),
             Err(error) => Err(error),
         }

@@ -1,8 +1,9 @@
 //! Shows who could read or forge the data of a key that is here already.
 
 use anyhow::Result;
+use keystead_api::kms::OriginType;
 use keystead_aws_client::Client;
-use keystead_cluster_client::{AccountAccess, Backend};
+use keystead_cluster_client::{Backend, Kms, pager};
 use keystead_review_api::{ListKeyAccess, PrincipalAccess};
 use keystead_terminal::output::{print_line, print_section};
 use keystead_types::KeyId;
@@ -33,22 +34,15 @@ pub(super) struct KeyUsers {
 
 impl KeyUsers {
     pub async fn read(client: &Client, key: KeyId) -> Result<Self> {
-        let name = json!({ "KeyId": key.to_string() });
-        let described =
-            retry_if_throttled(async || client.call("DescribeKey", &name).await).await?;
-        let has_outside_origin = described["KeyMetadata"]["Origin"] != "AWS_KMS";
-        let backend =
-            Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
-        let mut input = ListKeyAccess { key_id: key.to_string(), marker: String::new() };
-        let mut rows = Vec::new();
-        loop {
+        let (id, backend) = (&key.to_string(), &Backend::of_client(client));
+        let described = retry_if_throttled(async || client.describe_key(id).await).await?;
+        let rows = pager::all("ListKeyAccess", |marker| async move {
+            let input = ListKeyAccess { key_id: id.clone(), marker: marker.unwrap_or_default() };
             let page = retry_if_throttled(async || backend.review(&input).await).await?;
-            rows.extend(page.principals.iter().filter_map(row));
-            match page.next_principal {
-                Some(next) => input.marker = next,
-                None => return Ok(Self { key, rows, has_outside_origin }),
-            }
-        }
+            Ok((page.principals.iter().filter_map(row).collect(), page.next_principal))
+        })
+        .await?;
+        Ok(Self { key, rows, has_outside_origin: described.origin() != OriginType::AwsKms })
     }
 
     pub fn print(&self) -> Result<()> {

@@ -146,7 +146,8 @@ fn reason_to_skip(key: &SourceKey) -> Option<&'static str> {
 
 async fn differences(target: &Target, key: &SourceKey, id: &str) -> Vec<String> {
     let mut notes = vec![format!("its copy is {id}")];
-    let state = target.key_state(id).await.ok().filter(|state| state != key.field("KeyState"));
+    let state = target.key_state(id).await.ok().map(|state| state.as_text());
+    let state = state.filter(|state| *state != key.field("KeyState"));
     notes.extend(state.map(|state| format!("the copy is {state}")));
     let elsewhere =
         key.aliases.iter().filter(|name| target.aliases.get(*name).is_none_or(|other| other != id));

@@ -1,11 +1,15 @@
 //! Reads the keys of the old service. This file has the only calls to it, and they only read.
+//!
+//! Its answers stay JSON. The typed messages would drop a key spec or a state that this release does
+//! not know, and would refuse the loose answers of some emulators.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use keystead_aws_client::transport::tls_config_with_system_cas;
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::pager;
 use keystead_net::client::PooledClient;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -97,18 +101,19 @@ impl Source {
         })
     }
 
-    async fn list(&self, operation: &str, mut input: Value, member: &str) -> Result<Vec<Value>> {
-        let mut items = Vec::new();
-        loop {
-            let answer = self.call(operation, &input).await?;
-            items.extend(answer[member].as_array().into_iter().flatten().cloned());
-            let marker = json_string_field(&answer, "NextMarker");
-            if marker.is_empty() {
-                return Ok(items);
+    async fn list(&self, operation: &str, input: Value, member: &str) -> Result<Vec<Value>> {
+        pager::all(operation, |marker| {
+            let mut input = input.clone();
+            async move {
+                if let Some(marker) = marker {
+                    input["Marker"] = marker.into();
+                }
+                let page = self.call(operation, &input).await?;
+                let items = page[member].as_array().cloned().unwrap_or_default();
+                Ok((items, page["NextMarker"].as_str().map(str::to_owned)))
             }
-            ensure!(input["Marker"] != marker, "{operation} of the source repeats its page");
-            input["Marker"] = marker.into();
-        }
+        })
+        .await
     }
 
     async fn call(&self, operation: &str, input: &Value) -> Result<Value> {

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use keystead_api::kms::{CreateKeyRequest, KeyState};
 use keystead_aws_client::{Client, json_string_field};
-use keystead_cluster_client::pager::list_all_pages;
-use keystead_cluster_client::{AccountAccess, Backend};
+use keystead_cluster_client::pager::Pager;
+use keystead_cluster_client::{Backend, Kms};
 use keystead_crypto::copy_proof::ORIGINAL_TAG;
 use keystead_review_api::{KeyChange, RehearseKey, Rehearsed};
 use keystead_types::KeyArn;
@@ -39,15 +40,13 @@ pub(super) struct Copy {
 
 impl Target {
     pub async fn read(client: Client) -> Result<Self> {
-        let text = |item: &Value, name| json_string_field(item, name).to_owned();
-        let keys = list_all_pages(&client, "ListKeys", "Keys").await?;
-        let aliases = list_all_pages(&client, "ListAliases", "Aliases").await?;
+        let (keys, aliases) = (client.list_keys().await?, client.list_aliases().await?);
         Ok(Self {
             account: client.account().await?,
-            key_arns: keys.iter().map(|key| text(key, "KeyArn")).collect(),
+            key_arns: keys.iter().map(|key| key.key_arn().to_owned()).collect(),
             aliases: aliases
                 .iter()
-                .map(|alias| (text(alias, "AliasName"), text(alias, "TargetKeyId")))
+                .map(|alias| (alias.alias_name().to_owned(), alias.target_key_id().to_owned()))
                 .collect(),
             copies: BTreeMap::new(),
             client,
@@ -70,9 +69,8 @@ impl Target {
         Ok(())
     }
 
-    pub async fn key_state(&self, id: &str) -> Result<String> {
-        let answer = self.call("DescribeKey", &json!({ "KeyId": id })).await?;
-        Ok(json_string_field(&answer["KeyMetadata"], "KeyState").to_owned())
+    pub async fn key_state(&self, id: &str) -> Result<KeyState> {
+        Ok(retry_if_throttled(async || self.client.describe_key(id).await).await?.key_state())
     }
 
     /// Creates the copy of a key, or completes an unfinished one. Returns its id.
@@ -81,8 +79,11 @@ impl Target {
             Some(copy) => (copy.id.clone(), self.key_state(&copy.id).await?),
             None => self.create(key, settings).await?,
         };
-        for change in self.changes(key, settings, &state) {
-            let made = self.call(&change.operation, &change.input_for(&id)).await;
+        for change in self.changes(key, settings, state) {
+            let input = change.input_for(&id);
+            let made =
+                retry_if_throttled(async || self.client.call(&change.operation, &input).await)
+                    .await;
             made.with_context(|| format!("its copy is {id}, but not complete"))?;
         }
         Ok(id)
@@ -90,31 +91,30 @@ impl Target {
 
     /// Asks the cluster whether it would refuse a call of [`Self::copy`].
     pub async fn rehearse(&self, key: &SourceKey, settings: &Settings) -> Result<Rehearsed> {
-        let first_state = if key.is_external() { "PendingImport" } else { "Enabled" };
+        let first_state =
+            if key.is_external() { KeyState::PendingImport } else { KeyState::Enabled };
         let (create, key_id, state) = match self.copies.get(key.field("Arn")) {
             Some(copy) => (None, copy.id.clone(), self.key_state(&copy.id).await?),
-            None => (Some(creation(key, settings)), String::new(), first_state.to_owned()),
+            None => (Some(creation(key, settings)), String::new(), first_state),
         };
-        let backend =
-            Backend { account: Some(AccountAccess::fixed(self.client.clone())), operator: None };
-        backend
-            .review(&RehearseKey { create, key_id, changes: self.changes(key, settings, &state) })
+        Backend::of_client(&self.client)
+            .review(&RehearseKey { create, key_id, changes: self.changes(key, settings, state) })
             .await
     }
 
-    async fn create(&self, key: &SourceKey, settings: &Settings) -> Result<(String, String)> {
-        let metadata = &self.call("CreateKey", &creation(key, settings)).await?["KeyMetadata"];
-        Ok((
-            json_string_field(metadata, "KeyId").into(),
-            json_string_field(metadata, "KeyState").into(),
-        ))
+    async fn create(&self, key: &SourceKey, settings: &Settings) -> Result<(String, KeyState)> {
+        let input = creation(key, settings);
+        let create = async || self.client.send_json::<CreateKeyRequest>(&input).await;
+        let created = retry_if_throttled(create).await?.message.key_metadata.unwrap_or_default();
+        Ok((created.key_id().to_owned(), created.key_state()))
     }
 
     /// Gives a copy its aliases only after its state, so that no application uses a disabled key.
-    fn changes(&self, key: &SourceKey, settings: &Settings, state: &str) -> Vec<KeyChange> {
+    /// The changes are JSON, because they also travel inside a rehearsal.
+    fn changes(&self, key: &SourceKey, settings: &Settings, state: KeyState) -> Vec<KeyChange> {
         let is_doomed = key.field("KeyState").ends_with("Deletion");
         let mut steps = Vec::new();
-        if state == "Enabled" {
+        if state == KeyState::Enabled {
             let rotate = |days| ("EnableKeyRotation", json!({ "RotationPeriodInDays": days }));
             steps.extend(settings.rotation_days.map(rotate));
             if is_doomed || key.field("KeyState") == "Disabled" {
@@ -128,10 +128,6 @@ impl Target {
         // copy stays disabled, and the next plan says so.
         steps.extend(is_doomed.then(|| ("ScheduleKeyDeletion", json!({}))));
         steps.into_iter().map(|(operation, input)| KeyChange::new(operation, input)).collect()
-    }
-
-    async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
-        retry_if_throttled(async || self.client.call(operation, input).await).await
     }
 }
 
@@ -160,7 +156,11 @@ fn creation(key: &SourceKey, settings: &Settings) -> Value {
 async fn tagged_keys(client: &Client) -> Result<BTreeMap<String, Vec<Copy>>> {
     let (mut copies, mut input) =
         (BTreeMap::<_, Vec<_>>::new(), json!({ "TagFilters": [{ "Key": ORIGINAL_TAG }] }));
-    loop {
+    let mut pager = Pager::new("GetResources");
+    while let Some(token) = pager.next_page() {
+        if !token.is_empty() {
+            input["PaginationToken"] = token.into();
+        }
         let page = retry_if_throttled(async || {
             client.call_service("tagging", GET_RESOURCES, &input).await
         })
@@ -174,9 +174,7 @@ async fn tagged_keys(client: &Client) -> Result<BTreeMap<String, Vec<Copy>>> {
                 Copy { id: arn.id.to_string(), arn, is_finished: tag(UNFINISHED_TAG).is_none() };
             copies.entry(tag(ORIGINAL_TAG).unwrap_or_default().to_owned()).or_default().push(copy);
         }
-        match json_string_field(&page, "PaginationToken") {
-            "" => return Ok(copies),
-            token => input["PaginationToken"] = token.into(),
-        }
+        pager.continue_at(page["PaginationToken"].as_str().map(str::to_owned))?;
     }
+    Ok(copies)
 }

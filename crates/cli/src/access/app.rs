@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
-use keystead_aws_client::{Client, json_string_field, may_be_done};
-use keystead_cluster_client::{AccountAccess, Backend, NewKey};
+use keystead_aws_client::{Client, may_be_done};
+use keystead_cluster_client::{Backend, Kms, NewKey};
 use keystead_terminal::prompt::eprint_line;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::credential::{CredentialArguments, CredentialOutput};
 use super::key_permissions::{KeyPermissions, choose_actions};
@@ -98,16 +98,15 @@ async fn plan_key(client: &Client, arguments: &CreateArguments) -> Result<KeyPla
     };
     let alias = key.alias_name().unwrap_or_default();
     let input = key.input("").with_context(|| format!("{alias} is invalid; use --alias"))?;
-    if let Ok(found) = client.call("DescribeKey", &json!({ "KeyId": alias })).await {
-        let id = json_string_field(&found["KeyMetadata"], "KeyId");
+    if let Ok(found) = client.describe_key(&alias).await {
+        let id = found.key_id();
         bail!(
             "{alias} already exists, for key {id}. Choose another name, or share that key with \
             --key {alias}. If the application exists and needs a new credential, run \
             `keystead access-key create {name}`"
         );
     }
-    let backend = Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
-    key.rehearse(&backend, &input).await?;
+    key.rehearse(&Backend::of_client(client), &input).await?;
     let usage = key.usage.as_deref().unwrap_or_default();
     let actions = choose_actions(&key.spec, usage, &arguments.allow)?;
     Ok(KeyPlan::New { input, alias, actions })
@@ -124,8 +123,7 @@ async fn give_key(client: &Client, setup: &mut Setup<'_>, plan: KeyPlan) -> Resu
             let key_arn = setup.create_key(&input).await?;
             setup.allow(&[KeyPermissions { key_arn: key_arn.clone(), actions }]).await?;
             // The alias comes last. Once others can find the key by it, the key is never undone.
-            let input = json!({ "AliasName": alias, "TargetKeyId": key_arn });
-            client.change("CreateAlias", &input).await?;
+            client.create_alias(&alias, &key_arn).await?;
             eprint_line(&format!("Created {alias}."));
             Ok(key_arn)
         }

@@ -1,7 +1,9 @@
 //! The policy that lets a user use a key, but not manage it.
 
 use anyhow::{Context, Result};
-use keystead_aws_client::{Client, json_string_field};
+use keystead_api::kms::KeyState;
+use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_cluster_client::key_users::actions as key_user_actions;
 use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
@@ -14,13 +16,14 @@ pub(super) struct KeyPermissions {
 
 impl KeyPermissions {
     pub async fn for_existing_key(client: &Client, key: &str, wanted: &[String]) -> Result<Self> {
-        let answer = client.call("DescribeKey", &json!({ "KeyId": key })).await?;
-        let field = |name| json_string_field(&answer["KeyMetadata"], name);
-        if field("KeyState") != "Enabled" {
-            warn([format!("{key} cannot be used now: its state is {}", field("KeyState"))]);
+        let metadata = client.describe_key(key).await?;
+        let state = metadata.key_state();
+        if state != KeyState::Enabled {
+            warn([format!("{key} cannot be used now: its state is {}", state.as_text())]);
         }
-        let actions = choose_actions(field("KeySpec"), field("KeyUsage"), wanted)?;
-        Ok(Self { key_arn: field("Arn").to_owned(), actions })
+        let actions =
+            choose_actions(metadata.key_spec().as_text(), metadata.key_usage().as_text(), wanted)?;
+        Ok(Self { key_arn: metadata.arn().to_owned(), actions })
     }
 
     pub fn statement(&self) -> Value {

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::IamLists;
 use keystead_terminal::output;
 use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};

@@ -1,7 +1,9 @@
 //! The KMS key under which a new client of KMIP or KV keeps its stored keys.
 
 use anyhow::{Context, Result, bail};
+use keystead_api::kms::CreateKeyRequest;
 use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::Kms;
 use keystead_cluster_client::stored_keys as api;
 use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::AliasName;
@@ -40,17 +42,15 @@ impl ScopeKey {
 
     /// Returns the input of CreateKey.
     pub fn creation(client_name: &str) -> Value {
-        json!({ "Description": format!("Encrypts the stored keys of {client_name}") })
+        let description = Some(format!("Encrypts the stored keys of {client_name}"));
+        json!(CreateKeyRequest { description, ..Default::default() })
     }
 
     /// The alias comes last, and the client works without it.
     pub async fn add_alias(&self, client: &Client, key_arn: &str) {
         let Self::New(alias) = self else { return };
-        match client
-            .change("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key_arn }))
-            .await
-        {
-            Ok(_) => eprint_line(&format!("Created {alias}.")),
+        match client.create_alias(alias, key_arn).await {
+            Ok(()) => eprint_line(&format!("Created {alias}.")),
             Err(error) => warn([format!("the key lacks its alias {alias}: {error:#}")]),
         }
     }

@@ -5,6 +5,7 @@
 use anyhow::{Error, Result, ensure};
 use clap::Args;
 use keystead_aws_client::{Client, error_code, json_string_field, may_be_done};
+use keystead_cluster_client::Kms;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::UserName;
 use serde_json::{Value, json};
@@ -95,8 +96,7 @@ impl<'a> Setup<'a> {
 
     /// Returns the ARN of the new key.
     pub async fn create_key(&mut self, input: &Value) -> Result<String> {
-        let answer = self.client.change("CreateKey", input).await?;
-        let arn = json_string_field(&answer["KeyMetadata"], "Arn").to_owned();
+        let arn = self.client.create_key(input).await?.arn().to_owned();
         eprint_line(&format!("Created key {arn}."));
         self.key_arn = Some(arn.clone());
         Ok(arn)
@@ -159,8 +159,8 @@ impl<'a> Setup<'a> {
             )),
         }
         if let Some(arn) = &self.key_arn {
-            match self.client.change("ScheduleKeyDeletion", &json!({ "KeyId": arn })).await {
-                Ok(_) => eprint_line("Scheduled the deletion of the new key."),
+            match self.client.schedule_deletion(arn).await {
+                Ok(()) => eprint_line("Scheduled the deletion of the new key."),
                 Err(failure) => eprint_line(&format!(
                     "Key {arn} may remain; check with `keystead key list`. Its deletion failed: {failure:#}"
                 )),

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
+use keystead_cluster_client::pager;
 use keystead_cluster_client::stored_keys as api;
 use keystead_review_api::stored_keys::{
     DestroyStoredKey, ListStoredKeys, RestoreStoredKey, StoredKey,
@@ -55,7 +56,7 @@ struct OneStoredKey {
 
 pub async fn run(StoredKeyArguments { endpoint, command }: StoredKeyArguments) -> Result<()> {
     let client = endpoint.connect().await?;
-    let (answer, done, unchanged) = match command {
+    let (answer, key_arn, id, done, unchanged) = match command {
         StoredKeyCommand::List { key, format } => {
             return list(&client, key, format.is_json()).await;
         }
@@ -70,16 +71,19 @@ pub async fn run(StoredKeyArguments { endpoint, command }: StoredKeyArguments) -
                     "warning: if this is the latest version, write a new one. MariaDB does not start without it.",
                 );
             }
-            let answer = api::change(&client, &DestroyStoredKey { key_arn, id }).await?;
+            let input = DestroyStoredKey { key_arn, id };
             (
-                answer,
+                api::change(&client, &input).await?,
+                input.key_arn,
+                input.id,
                 "Destroyed. `keystead stored-key restore` undoes that.",
                 "It was destroyed already.",
             )
         }
         StoredKeyCommand::Restore(OneStoredKey { key, id }) => {
             let key_arn = api::key_arn(&client, &key).await?;
-            let answer = api::change(&client, &RestoreStoredKey { key_arn, id }).await?;
+            let input = RestoreStoredKey { key_arn, id };
+            let answer = api::change(&client, &input).await?;
             if answer["SharesName"] == true {
                 eprint_line(
                     "warning: another stored key has the same name. Locate gives the newer one first.",
@@ -90,21 +94,29 @@ pub async fn run(StoredKeyArguments { endpoint, command }: StoredKeyArguments) -
                     "warning: a client has deleted this version. It stays hidden until `bao kv undelete -mount=MOUNT -versions=NUMBER PATH`.",
                 );
             }
-            (answer, "Restored, in the state that it had before.", "It is not destroyed.")
+            (
+                answer,
+                input.key_arn,
+                input.id,
+                "Restored, in the state that it had before.",
+                "It is not destroyed.",
+            )
         }
     };
-    eprint_line(if answer["HasChanged"] == true { done } else { unchanged });
-    Ok(())
+    let has_changed = answer["HasChanged"] == true;
+    eprint_line(if has_changed { done } else { unchanged });
+    output::print_json_result(&json!({ "KeyArn": key_arn, "Id": id, "HasChanged": has_changed }))
 }
 
 async fn list(client: &Client, key_id: String, is_json: bool) -> Result<()> {
-    let (mut input, mut rows) = (ListStoredKeys { key_id, marker: String::new() }, Vec::new());
-    loop {
-        let page = api::list(client, &input).await?;
-        rows.extend(page.stored_keys.into_iter().map(row));
-        let Some(marker) = page.next_marker else { break };
-        input.marker = marker;
-    }
+    let rows = pager::all("ListStoredKeys", |marker| {
+        let input = ListStoredKeys { key_id: key_id.clone(), marker: marker.unwrap_or_default() };
+        async move {
+            let page = api::list(client, &input).await?;
+            Ok((page.stored_keys.into_iter().map(row).collect(), page.next_marker))
+        }
+    })
+    .await?;
     if is_json {
         return output::print_object(true, &json!({ "StoredKeys": rows }));
     }

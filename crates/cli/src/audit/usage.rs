@@ -9,7 +9,7 @@ use keystead_audit_api::{Filter, Search};
 use keystead_audit_client::{KeyUsage, UsageQuery, key_usage, search};
 use keystead_audit_store::Caller;
 use keystead_aws_client::{Client, error_code};
-use keystead_cluster_client::{AccountAccess, Backend, version_use};
+use keystead_cluster_client::{Backend, Kms, version_use};
 use keystead_review_api::GetKeyDetails;
 use keystead_terminal::output;
 use keystead_terminal::prompt::eprint_line;
@@ -97,7 +97,7 @@ async fn version_rows(client: Client, key: &str, found: &KeyUsage) -> Vec<Value>
     if !callers.clone().any(|caller| Caller::can_use_old_versions(&caller.operation)) {
         return Vec::new();
     }
-    let backend = Backend { account: Some(AccountAccess::fixed(client)), operator: None };
+    let backend = Backend::of_client(&client);
     let details = backend.review(&GetKeyDetails { key_id: key.to_owned() }).await;
     let Some(versions) = details.ok().and_then(|found| found.key?.versions) else {
         let decrypted = callers.filter(|caller| caller.operation != "ReEncrypt");
@@ -173,7 +173,7 @@ async fn require_known(source: &mut Source, key: &str) -> Result<()> {
     search(source, Search { filter, ..Search::default() }, 1, note).await?;
     if let (false, Source::Account(client)) = (is_known, source) {
         // A caller who may not describe keys gets another error, which says nothing about the name.
-        let described = client.call("DescribeKey", &json!({ "KeyId": key })).await;
+        let described = client.describe_key(key).await;
         ensure!(
             !described.is_err_and(|error| error_code(&error) == Some("NotFoundException")),
             "no key has the name {}, neither now nor in the audit trail; an alias begins with `alias/`",

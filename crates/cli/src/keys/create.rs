@@ -4,12 +4,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_aws_client::{Client, json_string_field, may_be_done};
-use keystead_cluster_client::{AccountAccess, Backend, NewKey};
-use keystead_terminal::output;
-use serde_json::json;
+use keystead_aws_client::{Client, may_be_done};
+use keystead_cluster_client::{Backend, Kms, NewKey};
 
-use super::policy;
+use super::{policy, print_reply};
 
 #[derive(Args)]
 pub(super) struct CreateArguments {
@@ -58,32 +56,27 @@ pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments)
     let account = if key.users.is_empty() { String::new() } else { client.account().await? };
     let (input, alias) = (key.input(&account)?, key.alias_name());
     if let Some(alias) = &alias
-        && let Ok(found) = client.call("DescribeKey", &json!({ "KeyId": alias })).await
+        && let Ok(found) = client.describe_key(alias).await
     {
-        let id = json_string_field(&found["KeyMetadata"], "KeyId");
+        let id = found.key_id();
         bail!("{alias} already exists, for key {id}; nothing was created");
     }
     // A policy may forbid the alias, and CreateKey does not say which principal is unknown.
     if input.get("Policy").is_some() || alias.is_some() {
-        let backend =
-            Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
-        key.rehearse(&backend, &input).await.context("nothing was created")?;
+        key.rehearse(&Backend::of_client(client), &input).await.context("nothing was created")?;
     }
-    let created = client.change("CreateKey", &input).await.map_err(|error| match &alias {
+    let created = client.create_key(&input).await.map_err(|error| match &alias {
         Some(alias) if may_be_done(&error) => error.context(format!("{alias} was not created")),
         _ => error,
     })?;
-    let metadata = &created["KeyMetadata"];
+    let id = created.key_id();
     if let Some(alias) = alias {
-        let id = json_string_field(metadata, "KeyId");
-        let named =
-            client.change("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": id })).await;
-        named.map_err(|error| {
+        client.create_alias(&alias, id).await.map_err(|error| {
             let alias = if may_be_done(&error) { "and perhaps" } else { "but not" };
             error.context(format!("key {id} was created, {alias} its alias"))
         })?;
     }
-    output::print_field(json, metadata, "KeyId")
+    print_reply(json, &created, id)
 }
 
 fn parse_tag(text: &str) -> Result<(String, String)> {

@@ -3,11 +3,11 @@
 use std::io::Write;
 
 use anyhow::{Result, bail};
-use keystead_aws_client::{Client, error_code, json_string_field, now};
-use keystead_cluster_client::public_key_warning;
-use keystead_terminal::output::{self, parse_time};
+use keystead_api::kms::{GetKeyLastUsageRequest, ScheduleKeyDeletionRequest};
+use keystead_aws_client::{Client, error_code, now};
+use keystead_cluster_client::{Kms, public_key_warning, to_millis};
+use keystead_terminal::output;
 use keystead_types::UnixMillis;
-use serde_json::{Value, json};
 
 use super::state::{details, related_keys_note};
 use crate::audit::usage::notes_before_deletion;
@@ -23,15 +23,14 @@ pub async fn schedule(
     window: Option<u32>,
     agreed: bool,
 ) -> Result<()> {
-    let mut input = json!({ "KeyId": key_id });
     let mut notes = std::io::stderr();
     let callers = notes_before_deletion(client, key_id).await;
     let last_use =
-        last_usage_notes(client, &input, callers.as_ref().is_ok_and(|notes| !notes.is_empty()))
+        last_usage_notes(client, key_id, callers.as_ref().is_ok_and(|notes| !notes.is_empty()))
             .await?;
     let callers =
         callers.unwrap_or_else(|error| vec![format!("Its callers are not known: {error}")]);
-    let public_key = public_key_note(client, &input).await;
+    let public_key = public_key_note(client, key_id).await;
     let stored_keys = stored_keys_note(client, key_id).await;
     let related = related_keys_note(client, key_id).await.map(|note| format!("WARNING: {note}"));
     let warnings = [public_key, stored_keys, related].into_iter().flatten();
@@ -51,16 +50,17 @@ pub async fn schedule(
             bail!("nothing was changed; answer y, or use --yes");
         }
     }
-    if let Some(days) = window {
-        input["PendingWindowInDays"] = days.into();
-    }
-    let answer = client.change("ScheduleKeyDeletion", &input).await?;
+    let request = ScheduleKeyDeletionRequest {
+        key_id: Some(key_id.to_owned()),
+        pending_window_in_days: window.map(|days| days.try_into().unwrap_or(i32::MAX)),
+    };
+    let answer = client.send_change(&request).await?;
     if json {
-        return output::print_object(true, &answer);
+        return output::print_object(true, &answer.json);
     }
-    let key = answer["KeyId"].as_str().unwrap_or(key_id);
+    let key = answer.key_id.as_deref().unwrap_or(key_id);
     let when =
-        parse_time(&answer["DeletionDate"]).map_or_else(String::new, |time| format!(" at {time}"));
+        answer.deletion_date.map_or_else(String::new, |time| format!(" at {}", to_millis(time)));
     output::print_escaped(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
@@ -70,44 +70,43 @@ async fn stored_keys_note(client: &Client, key_id: &str) -> Option<String> {
     Some(format!("WARNING: {count} stored keys of KMIP or KV clients will be lost with the key."))
 }
 
-async fn public_key_note(client: &Client, input: &Value) -> Option<String> {
+async fn public_key_note(client: &Client, key_id: &str) -> Option<String> {
     // A caller who may delete a key may still lack permission for DescribeKey.
-    let Ok(answer) = client.call("DescribeKey", input).await else {
+    let Ok(key) = client.describe_key(key_id).await else {
         return Some("If the key is asymmetric, others may use its public key unseen.".into());
     };
-    let field = |name| json_string_field(&answer["KeyMetadata"], name);
-    let warning = public_key_warning(field("KeySpec"), field("KeyUsage"))?;
+    let warning = public_key_warning(key.key_spec().as_text(), key.key_usage().as_text())?;
     Some(format!("WARNING: {warning}"))
 }
 
 /// `may_be_used` is what the counts say. On a node of release 0.4.0, they can be ahead of the last use.
-async fn last_usage_notes(
-    client: &Client,
-    input: &Value,
-    may_be_used: bool,
-) -> Result<Vec<String>> {
-    let answer = match client.call("GetKeyLastUsage", input).await {
-        Ok(answer) => answer,
+async fn last_usage_notes(client: &Client, key_id: &str, may_be_used: bool) -> Result<Vec<String>> {
+    let request = GetKeyLastUsageRequest { key_id: Some(key_id.to_owned()) };
+    let answer = match client.send(&request).await {
+        Ok(answer) => answer.message,
         // A caller who may delete a key may still lack permission for GetKeyLastUsage.
         Err(error) if error_code(&error) == Some("AccessDeniedException") => {
             return Ok(vec![format!("When the key was last used is not known: {error}")]);
         }
         Err(error) => return Err(error),
     };
-    let last = &answer["KeyLastUsage"];
-    let since = parse_time(&answer["TrackingStartDate"]).unwrap_or_default();
-    let Some(at) = parse_time(&last["Timestamp"]) else {
+    let last = answer.key_last_usage.unwrap_or_default();
+    let since = answer.tracking_start_date.map(to_millis).unwrap_or_default();
+    let Some(at) = last.timestamp.map(to_millis) else {
         if may_be_used {
             return Ok(vec!["WARNING: the key may be in use.".into()]);
         }
-        if parse_time(&answer["KeyCreationDate"]).is_some_and(|created| created < since) {
+        if answer.key_creation_date.map(to_millis).is_some_and(|created| created < since) {
             return Ok(vec![format!(
                 "WARNING: it is not known whether the key was used before {since}."
             )]);
         }
         return Ok(vec![format!("The key was not used since {since}.")]);
     };
-    let by = last["Operation"].as_str().map(|name| format!(" by {name}")).unwrap_or_default();
+    let by = match last.operation().as_text() {
+        "" => String::new(),
+        name => format!(" by {name}"),
+    };
     let mut notes = vec![format!("The key was last used at {at}{by}.")];
     if at.plus(RECENT_USE_MS) > now() {
         let text = "WARNING: that is less than 30 days ago. Nothing that was encrypted under the \

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use keystead_aws_client::{Client, error_code, json_string_field};
-use keystead_cluster_client::pager::list_all_pages;
+use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::Kms;
 use keystead_terminal::output;
 use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
@@ -12,20 +12,20 @@ use serde_json::{Value, json};
 const ACCESS_DENIED: &str = "AccessDeniedException";
 
 pub(super) async fn run(client: &Client, json: bool) -> Result<()> {
-    let keys = list_all_pages(client, "ListKeys", "Keys").await.inspect_err(advise_if_denied)?;
+    let keys = client.list_keys().await.inspect_err(advise_if_denied)?;
     let mut aliases = aliases_by_key(client).await?;
     let mut rows = Vec::new();
     let mut denied = 0;
     for key in keys {
-        let id = json_string_field(&key, "KeyId");
-        let mut row = match client.call("DescribeKey", &json!({ "KeyId": id })).await {
-            Ok(answer) => answer["KeyMetadata"].clone(),
+        let id = key.key_id();
+        let mut row = match client.describe_key(id).await {
+            Ok(metadata) => metadata.json,
             Err(error) => match error_code(&error) {
                 Some(ACCESS_DENIED) => {
                     denied += 1;
                     match json {
                         true => {
-                            json!({ "KeyId": id, "Arn": key["KeyArn"], "Error": ACCESS_DENIED })
+                            json!({ "KeyId": id, "Arn": key.key_arn, "Error": ACCESS_DENIED })
                         }
                         false => json!({ "KeyId": id, "KeyState": "(access denied)" }),
                     }
@@ -60,9 +60,9 @@ fn advise_if_denied(error: &anyhow::Error) {
 
 async fn aliases_by_key(client: &Client) -> Result<BTreeMap<String, Vec<String>>> {
     let mut aliases = BTreeMap::<String, Vec<String>>::new();
-    for alias in list_all_pages(client, "ListAliases", "Aliases").await? {
-        let target = json_string_field(&alias, "TargetKeyId").to_owned();
-        aliases.entry(target).or_default().push(json_string_field(&alias, "AliasName").to_owned());
+    for alias in client.list_aliases().await? {
+        let target = alias.target_key_id().to_owned();
+        aliases.entry(target).or_default().push(alias.alias_name().to_owned());
     }
     Ok(aliases)
 }

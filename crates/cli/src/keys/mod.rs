@@ -16,11 +16,12 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use keystead_api::kms::RotateKeyOnDemandRequest;
 use keystead_aws_client::Client;
+use keystead_cluster_client::{Kms, Reply};
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_terminal::prompt::warn;
 use keystead_terminal::{ProfileArguments, profile_conflict};
-use serde_json::json;
 
 use crate::access::key_use::{self, Direction, KeyUseArguments};
 use crate::arguments::{AdminKeyArguments, parse_pair};
@@ -166,15 +167,15 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Create(arguments) => create::run(&client().await?, json, arguments).await,
         KeyCommand::List => list::run(&client().await?, json).await,
         KeyCommand::Describe { key } => {
-            let answer = client().await?.call("DescribeKey", &json!({ "KeyId": key })).await?;
-            output::print_object(json, &answer["KeyMetadata"])
+            output::print_object(json, &client().await?.describe_key(&key).await?.json)
         }
         KeyCommand::Usage(arguments) => usage::run(client().await?, json, arguments).await,
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate(key) => {
             let client = client().await?;
-            let input = json!({ "KeyId": key.resolve(&client).await? });
-            output::print_field(json, &client.change("RotateKeyOnDemand", &input).await?, "KeyId")
+            let request = RotateKeyOnDemandRequest { key_id: Some(key.resolve(&client).await?) };
+            let rotated = client.send_change(&request).await?;
+            print_reply(json, &rotated, rotated.key_id())
         }
         KeyCommand::Disable(key) => state::set_enabled(&client().await?, json, &key, false).await,
         KeyCommand::Enable(key) => state::set_enabled(&client().await?, json, &key, true).await,
@@ -216,4 +217,9 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         }
         KeyCommand::PublicKey { key } => signatures::public_key(&client().await?, json, &key).await,
     }
+}
+
+/// Prints the API's own JSON if `json` is set, and otherwise `text`.
+fn print_reply<M>(json: bool, reply: &Reply<M>, text: &str) -> Result<()> {
+    if json { output::print_object(true, &reply.json) } else { output::print_line(text) }
 }

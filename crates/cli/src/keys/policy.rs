@@ -5,9 +5,10 @@ use std::io::stdin;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_aws_client::{Client, json_string_field};
+use keystead_api::kms::{GetKeyPolicyRequest, PutKeyPolicyRequest};
+use keystead_aws_client::Client;
 use keystead_cluster_client::preview::{Preview, Row};
-use keystead_cluster_client::{AccountAccess, Backend};
+use keystead_cluster_client::{Backend, Kms};
 use keystead_review_api::{AccessChange, GetCaller, Mistake};
 use keystead_terminal::input_file::named;
 use keystead_terminal::output;
@@ -28,21 +29,28 @@ impl fmt::Display for NewAccess {
 }
 
 pub(super) async fn get(client: &Client, json: bool, key: &KeyName) -> Result<()> {
-    let input = json!({ "KeyId": key.resolve(client).await?, "PolicyName": "default" });
-    let answer = client.call("GetKeyPolicy", &input).await?;
+    let request = GetKeyPolicyRequest {
+        key_id: Some(key.resolve(client).await?),
+        policy_name: Some("default".into()),
+    };
+    let answer = client.send(&request).await?;
     if json {
-        return output::print_object(true, &answer);
+        return output::print_object(true, &answer.json);
     }
     // A carriage return alone is white space in a policy. Escaped, it would not be valid JSON.
-    let lines = json_string_field(&answer, "Policy").trim_end().split("\r\n");
+    let lines = answer.policy().trim_end().split("\r\n");
     output::print_line(&Vec::from_iter(lines.map(|line| line.replace('\r', "\n"))).join("\r\n"))
 }
 
 pub(super) async fn put(client: &Client, json: bool, key: &str, file: &Path) -> Result<()> {
     let (policy, key) = (read(file)?, resolve_alias(client, key).await?);
-    client
-        .change("PutKeyPolicy", &json!({ "KeyId": key, "PolicyName": "default", "Policy": policy }))
-        .await?;
+    let request = PutKeyPolicyRequest {
+        key_id: Some(key.clone()),
+        policy_name: Some("default".into()),
+        policy: Some(policy),
+        ..Default::default()
+    };
+    client.send_change(&request).await?;
     print_done(json, &key, &format!("{key} has the new policy."))
 }
 
@@ -75,7 +83,7 @@ pub(super) async fn check(
 
 async fn preview(client: Client, key: &str, file: &Path) -> Result<Preview> {
     let (policy, key) = (read(file)?, resolve_alias(&client, key).await?);
-    let backend = Backend { account: Some(AccountAccess::fixed(client)), operator: None };
+    let backend = Backend::of_client(&client);
     let caller = backend.review(&GetCaller {}).await?;
     let preview = Preview::of_policy(&backend, &caller, &key, &policy, usize::MAX).await?;
     if let Some(Mistake { message, line }) = preview.mistake {

@@ -8,14 +8,17 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_api::kms::{self, KeyUsageType, SignRequest, SigningAlgorithmSpec, VerifyRequest};
+use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::Kms;
+use keystead_cluster_client::words::public_key_pem;
 use keystead_crypto::prehash::Prehash;
 use keystead_terminal::input_file::{self, named};
-use keystead_terminal::output;
 use keystead_terminal::output_file::OutputFile;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::{MessageType, SigningAlgorithm};
-use serde_json::{Value, json};
+
+use super::print_reply;
 
 /// Sign and Verify take a message of 1 to so many bytes.
 const MAX_MESSAGE_BYTES: usize = 4096;
@@ -38,7 +41,7 @@ pub struct SignArguments {
     #[command(flatten)]
     message: Message,
     /// File for the signature in binary, as OpenSSL reads it.
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "PATH")]
     out: Option<PathBuf>,
     /// Replace that file if it exists.
     #[arg(long, requires = "out")]
@@ -59,22 +62,30 @@ pub(super) async fn sign(client: &Client, json: bool, arguments: SignArguments) 
     let out =
         arguments.out.as_deref().map(|out| OutputFile::create(named(Some(out)), arguments.force));
     let out = out.transpose()?;
-    let answer = client.call("Sign", &arguments.message.to_input(client).await?).await?;
-    let Some(out) = out else { return output::print_field(json, &answer, "Signature") };
-    let signature = STANDARD.decode(json_string_field(&answer, "Signature"))?;
-    out.writer()?.write_all(&signature).context("write the signature")?;
+    let answer = client.send(&arguments.message.to_request(client).await?).await?;
+    let Some(out) = out else {
+        return print_reply(json, &answer, &STANDARD.encode(answer.signature()));
+    };
+    out.writer()?.write_all(answer.signature()).context("write the signature")?;
     out.finish()
 }
 
 pub(super) async fn verify(client: &Client, json: bool, arguments: VerifyArguments) -> Result<()> {
     let path = &arguments.signature;
     let signature = read_signature(path).with_context(|| format!("read {}", path.display()))?;
-    let mut input = arguments.message.to_input(client).await?;
-    input["Signature"] = STANDARD.encode(signature).into();
-    let algorithm = json_string_field(&input, "SigningAlgorithm");
-    match client.call("Verify", &input).await {
-        Ok(answer) if json => output::print_object(true, &answer),
-        Ok(_) => output::print_line("The signature is valid."),
+    let SignRequest { key_id, message, message_type, signing_algorithm, .. } =
+        arguments.message.to_request(client).await?;
+    let request = VerifyRequest {
+        key_id,
+        message,
+        message_type,
+        signing_algorithm,
+        signature: Some(signature.into()),
+        ..Default::default()
+    };
+    let algorithm = request.signing_algorithm().as_text();
+    match client.send(&request).await {
+        Ok(answer) => print_reply(json, &answer, "The signature is valid."),
         Err(error) if error_code(&error) == Some("KMSInvalidSignatureException") => Err(error
             .context(format!(
                 "this is not the signature of this file by this key with {algorithm}"
@@ -84,24 +95,18 @@ pub(super) async fn verify(client: &Client, json: bool, arguments: VerifyArgumen
 }
 
 pub(super) async fn public_key(client: &Client, json: bool, key: &str) -> Result<()> {
-    let answer = match client.call("GetPublicKey", &json!({ "KeyId": key })).await {
+    let answer = match client.public_key(key).await {
         Err(error) if error_code(&error) == Some("UnsupportedOperationException") => {
             return Err(error.context(format!("{key} is a symmetric key, which has no public key")));
         }
         answer => answer?,
     };
-    if json {
-        return output::print_object(true, &answer);
-    }
-    output::print_line(&keystead_cluster_client::words::public_key_pem(json_string_field(
-        &answer,
-        "PublicKey",
-    )))
+    print_reply(json, &answer, &public_key_pem(answer.public_key()))
 }
 
 impl Message {
     /// Reads the file, and returns what Sign and Verify have in common.
-    async fn to_input(&self, client: &Client) -> Result<Value> {
+    async fn to_request(&self, client: &Client) -> Result<SignRequest> {
         let (mut input, mut message) = (input_file::open(self.file.as_deref())?, Vec::new());
         input
             .by_ref()
@@ -126,24 +131,29 @@ impl Message {
                 hash(prehash, message.as_slice().chain(input))?
             }
         };
-        Ok(json!({
-            "KeyId": self.key,
-            "SigningAlgorithm": algorithm.as_str(),
-            "MessageType": message_type.as_str(),
-            "Message": STANDARD.encode(message),
-        }))
+        let algorithm = SigningAlgorithmSpec::from_text(algorithm.as_str())
+            .context("the API lacks this algorithm")?;
+        let message_type = kms::MessageType::from_text(message_type.as_str())
+            .context("the API lacks this type of message")?;
+        Ok(SignRequest {
+            key_id: Some(self.key.clone()),
+            signing_algorithm: Some(algorithm.into()),
+            message_type: Some(message_type.into()),
+            message: Some(message.into()),
+            ..Default::default()
+        })
     }
 
     async fn default_algorithm(&self, client: &Client, fits: bool) -> Result<SigningAlgorithm> {
-        let answer = client.call("DescribeKey", &json!({ "KeyId": self.key })).await;
-        let answer = answer.context("find the key's algorithm; --algorithm names it")?;
-        let (metadata, key) = (&answer["KeyMetadata"], &self.key);
-        let usage = json_string_field(metadata, "KeyUsage");
+        let metadata = client.describe_key(&self.key).await;
+        let metadata = metadata.context("find the key's algorithm; --algorithm names it")?;
         ensure!(
-            usage == "SIGN_VERIFY",
-            "{key} is a key for {usage}; signatures need one for SIGN_VERIFY"
+            metadata.key_usage() == KeyUsageType::SignVerify,
+            "{} is a key for {}; signatures need one for SIGN_VERIFY",
+            self.key,
+            metadata.key_usage().as_text()
         );
-        match metadata["SigningAlgorithms"][0].as_str().unwrap_or_default().parse()? {
+        match metadata.signing_algorithms().next().unwrap_or_default().as_text().parse()? {
             SigningAlgorithm::Ed25519Sha512 if !fits => {
                 eprint_line(
                     "KMS takes 1 to 4,096 bytes for Ed25519, so this signature is Ed25519ph.",
@@ -163,8 +173,7 @@ impl Message {
         if algorithm != SigningAlgorithm::MlDsaShake256 {
             return Ok(None);
         }
-        let answer = client.call("GetPublicKey", &json!({ "KeyId": self.key })).await?;
-        Ok(Some(STANDARD.decode(json_string_field(&answer, "PublicKey"))?))
+        Ok(Some(client.public_key(&self.key).await?.public_key().to_vec()))
     }
 }
 

@@ -6,12 +6,15 @@ use std::io::{IsTerminal, Read, Write, stdin, stdout};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keystead_aws_client::{Client, ServiceError, json_string_field};
+use keystead_api::kms::{DecryptRequest, EncryptRequest};
+use keystead_aws_client::{Client, ServiceError};
+use keystead_cluster_client::Kms;
 use keystead_crypto::blob::ParsedBlob;
 use keystead_crypto::spec::MAX_PLAINTEXT_LEN;
 use keystead_terminal::output;
 use serde_json::json;
 
+use super::print_reply;
 use crate::arguments::to_context;
 
 /// Several times the longest ciphertext, in base64 and UTF-16.
@@ -33,9 +36,14 @@ pub(super) async fn encrypt(
         // Scripts get the exit status that they would get if KMS had refused.
         return Err(ServiceError::refusal("ValidationException".into(), message).into());
     }
-    let plaintext = STANDARD.encode(plaintext);
-    let input = json!({ "KeyId": key, "Plaintext": plaintext, "EncryptionContext": context });
-    output::print_field(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
+    let request = EncryptRequest {
+        key_id: Some(key.to_owned()),
+        plaintext: Some(plaintext.into()),
+        encryption_context: context,
+        ..Default::default()
+    };
+    let answer = client.send(&request).await?;
+    print_reply(json, &answer, &STANDARD.encode(answer.ciphertext_blob()))
 }
 
 pub(super) async fn decrypt(
@@ -56,17 +64,16 @@ pub(super) async fn decrypt(
         Err(_) if ParsedBlob::parse(&given).is_ok() => STANDARD.encode(&given),
         Err(error) => return Err(error).context("read base64, as this is no raw ciphertext"),
     };
-    let mut input = json!({ "CiphertextBlob": ciphertext, "EncryptionContext": context });
-    if let Some(key) = key {
-        input["KeyId"] = key.into();
-    }
-    let answer = client.call("Decrypt", &input).await?;
+    let mut input =
+        json!(DecryptRequest { key_id: key, encryption_context: context, ..Default::default() });
+    // The server judges the user's base64, so that scripts get the exit status of a refusal.
+    input["CiphertextBlob"] = ciphertext.into();
+    let answer = client.send_json::<DecryptRequest>(&input).await?;
     if json {
-        return output::print_object(true, &answer);
+        return output::print_object(true, &answer.json);
     }
-    let plaintext =
-        STANDARD.decode(json_string_field(&answer, "Plaintext")).context("read the plaintext")?;
-    stdout().write_all(&plaintext)?;
+    let plaintext = answer.plaintext();
+    stdout().write_all(plaintext)?;
     if stdout().is_terminal() && !plaintext.ends_with(b"\n") {
         output::print_line("")?;
     }

@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use keystead_aws_client::{Client, json_string_field};
-use keystead_cluster_client::stored_keys;
+use keystead_api::kms::{CancelKeyDeletionRequest, EnableKeyRequest};
+use keystead_aws_client::Client;
+use keystead_cluster_client::{Kms, stored_keys};
 use keystead_review_api::{GetKeyDetails, KeyDetails};
 use keystead_terminal::output;
 use keystead_terminal::prompt::warn;
@@ -36,8 +37,7 @@ pub(super) async fn resolve_alias(client: &Client, name: &str) -> Result<String>
     if !name.starts_with("alias/") && !name.contains(":alias/") {
         return Ok(name.to_owned());
     }
-    let answer = client.call("DescribeKey", &json!({ "KeyId": name })).await?;
-    Ok(json_string_field(&answer["KeyMetadata"], "Arn").to_owned())
+    Ok(client.describe_key(name).await?.arn().to_owned())
 }
 
 pub(super) async fn set_enabled(
@@ -46,10 +46,13 @@ pub(super) async fn set_enabled(
     key: &KeyName,
     enabled: bool,
 ) -> Result<()> {
-    let (operation, state) =
-        if enabled { ("EnableKey", "enabled") } else { ("DisableKey", "disabled") };
+    let state = if enabled { "enabled" } else { "disabled" };
     let (name, key) = (key, key.resolve(client).await?);
-    client.change(operation, &json!({ "KeyId": key })).await?;
+    if enabled {
+        client.send_change(&EnableKeyRequest { key_id: Some(key.clone()) }).await?;
+    } else {
+        client.disable_key(&key).await?;
+    }
     // A rotation moves the alias of a machine, and only the key of that alias locks it out.
     if name.given()?.contains(tang::ALIAS_PREFIX) {
         let has_moved = name.resolve(client).await? != key;
@@ -91,9 +94,9 @@ pub(super) async fn details(client: &Client, key: &str) -> Option<KeyDetails> {
 }
 
 pub(super) async fn cancel_deletion(client: &Client, json: bool, key: &KeyName) -> Result<()> {
-    let input = json!({ "KeyId": key.resolve(client).await? });
-    let answer = client.change("CancelKeyDeletion", &input).await?;
-    let key = json_string_field(&answer, "KeyId");
+    let request = CancelKeyDeletionRequest { key_id: Some(key.resolve(client).await?) };
+    let answer = client.send_change(&request).await?;
+    let key = answer.key_id();
     print_done(
         json,
         key,

@@ -1,15 +1,16 @@
 //! Shows a change with its command and its risk, and then makes it.
 
 use askama::Template;
+use keystead_api::kms::{CreateAliasRequest, CreateKeyResponse};
 use keystead_aws_client::{json_string_field, may_be_done};
 use keystead_cluster_client::preview::Preview;
 use keystead_cluster_client::public_key_warning;
 use keystead_cluster_client::usage::Usage;
 use keystead_cluster_client::words::{Actions, Name};
+use keystead_cluster_client::{Kms, Reply};
 use keystead_crypto::random;
 use keystead_review_api::{GetKeyDetails, KeyDetails, LastUse, PreviewKeyChange, action};
 use keystead_types::lower_hex;
-use serde_json::json;
 
 use super::key::usage_of;
 use super::visit::{Allowed, Answer, Notice, Outcome, Part, Tone, Visit};
@@ -120,17 +121,19 @@ pub(super) async fn make(visit: &Visit<'_>) -> Outcome {
         return Err(Problem { title: "This was confirmed before", advice, ..Problem::invalid("") });
     }
     let (Change { title, operation, input, command, .. }, key) = read_change(visit).await?;
-    let answer = visit.backend.kms_once(operation, &input, &once).await?;
+    let kms = visit.backend.once(&once);
+    let answer = kms.call_json(operation, &input).await?;
     let mut notice = Notice { tone: Tone::Good, text: format!("Done: {title}."), command };
     if let Some(key) = key {
         return Ok(visit.finish(notice, key_link(&key.summary.arn)));
     }
-    let arn = json_string_field(&answer["KeyMetadata"], "Arn");
+    let created =
+        Reply::<CreateKeyResponse>::read(answer)?.message.key_metadata.unwrap_or_default();
+    let arn = created.arn();
+    let naming =
+        |alias| CreateAliasRequest { alias_name: Some(alias), target_key_id: Some(arn.to_owned()) };
     if let Some(alias) = read_new_key(&visit.form)?.alias_name()
-        && let Err(error) = visit
-            .backend
-            .kms_once("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": arn }), &once)
-            .await
+        && let Err(error) = kms.send(&naming(alias)).await
     {
         let alias = if may_be_done(&error) { "and perhaps" } else { "but not" };
         notice.tone = Tone::Warning;

@@ -1,7 +1,9 @@
 //! The editor of a key policy. It saves only the text that it has previewed.
 
 use askama::Template;
+use keystead_api::kms::PutKeyPolicyRequest;
 use keystead_aws_client::{error_code, may_be_done};
+use keystead_cluster_client::Kms;
 use keystead_cluster_client::policy_edit::{readable, with_allowance};
 use keystead_cluster_client::preview::{PAGES_IN_CONSOLE, Preview};
 use keystead_cluster_client::words::{Actions, Name, command};
@@ -9,7 +11,6 @@ use keystead_crypto::digest::sha256;
 use keystead_policy::action;
 use keystead_review_api::{KeyDetails, KeyPolicy, action};
 use keystead_types::lower_hex;
-use serde_json::json;
 
 use super::visit::{Allowed, Notice, Outcome, Tone, Visit};
 use crate::form::key_link;
@@ -131,8 +132,13 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Outcome {
     if form.get("step") != "save" || editor.is_edited || editor.is_outdated() {
         return editor.show_preview(visit).await;
     }
-    let input = json!({ "KeyId": key.summary.arn, "PolicyName": "default", "Policy": editor.text });
-    match visit.backend.kms("PutKeyPolicy", &input, Some(editor.version)).await {
+    let request = PutKeyPolicyRequest {
+        key_id: Some(key.summary.arn.clone()),
+        policy_name: Some("default".into()),
+        policy: Some(editor.text.clone()),
+        ..Default::default()
+    };
+    match visit.backend.if_policy(editor.version).send(&request).await {
         Ok(_) => {
             let notice = Notice {
                 tone: Tone::Good,

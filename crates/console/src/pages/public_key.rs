@@ -1,11 +1,10 @@
 //! The public key of a key. It has a page of its own, because it needs a real call of GetPublicKey.
 
 use askama::Template;
-use keystead_aws_client::json_string_field;
+use keystead_cluster_client::Kms;
 use keystead_cluster_client::words::public_key_pem;
 use keystead_policy::action;
 use keystead_review_api::KeySummary;
-use serde_json::json;
 
 use super::visit::{Allowed, Answer, Outcome, Visit};
 use crate::form::key_link;
@@ -28,8 +27,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
     if !details.allows(action!("kms:GetPublicKey")) {
         return Err(Problem::lacks("see the public key", "kms:GetPublicKey"));
     }
-    let answer = visit.backend.kms("GetPublicKey", &json!({ "KeyId": key.arn }), None).await?;
-    let pem = public_key_pem(json_string_field(&answer, "PublicKey"));
+    let pem = public_key_pem(visit.backend.public_key(&key.arn).await?.public_key());
     match visit.form.get("format") {
         "pem" => Ok(Answer::Download { name: format!("{}.pem", key.id), content: pem + "\n" }),
         _ => visit.show(&format!("Public key of {}", key.name()), &PublicKeyPage { key, pem }),

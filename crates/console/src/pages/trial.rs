@@ -6,6 +6,7 @@ use askama::Template;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_aws_client::json_string_field;
+use keystead_cluster_client::Kms;
 use keystead_review_api::KeyDetails;
 use serde_json::{Value, json};
 
@@ -67,6 +68,7 @@ impl<'a> TrialForm<'a> {
         self.spec == "SYMMETRIC_DEFAULT"
     }
 
+    /// The input is JSON, so that the server judges the base64 that the user has pasted.
     fn input(&self, form: &Form) -> Result<Value, String> {
         let (text, made) =
             (STANDARD.encode(&self.text), String::from_iter(self.made.split_whitespace()));
@@ -99,7 +101,7 @@ impl<'a> TrialForm<'a> {
             .ok_or("The key has no such operation.")?;
         let answer = visit
             .backend
-            .kms(operation, &self.input(&visit.form)?, None)
+            .call_json(operation, &self.input(&visit.form)?)
             .await
             .map_err(|error| format!("{error:#}"))?;
         if operation == self.operations[0] {

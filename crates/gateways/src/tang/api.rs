@@ -1,17 +1,21 @@
 //! Tang's two operations, as calls of the KMS API.
 
 use anyhow::{Context, Result};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use keystead_aws_client::json_string_field;
+use keystead_api::kms::{
+    DeriveSharedSecretRequest, DeriveSharedSecretResponse, GetPublicKeyRequest,
+    KeyAgreementAlgorithmSpec, ListResourceTagsRequest, SignRequest, SignResponse,
+    SigningAlgorithmSpec, Tag,
+};
+use keystead_cluster_client::pager;
 use keystead_crypto::ecdsa_encoding;
 use keystead_crypto::ecmr::{NUMBER_LEN, Point};
 use keystead_types::tang::{self, ADDRESSES_TAG, MACHINE_TAG, MachineName, PINNABLE_TAG};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::cluster::Calls;
 use super::jose::{self, Advertisement, Role};
 use super::refusal::Refusal;
+use crate::failover::CallError;
 
 struct MarkedKey {
     arn: String,
@@ -28,16 +32,17 @@ pub(super) async fn recover(
     thumbprint: &str,
     point: &Point,
 ) -> Result<Value, Refusal> {
-    let input = json!({
-        "KeyId": machine.thumbprint_alias(thumbprint),
-        "KeyAgreementAlgorithm": "ECDH",
-        "PublicKey": STANDARD.encode(point.public_key_der()),
-    });
-    let read = |output: &Value| {
-        Point::from_uncompressed(&binary_field(output, "SharedSecret")?)
+    let request = DeriveSharedSecretRequest {
+        key_id: Some(machine.thumbprint_alias(thumbprint)),
+        key_agreement_algorithm: Some(KeyAgreementAlgorithmSpec::Ecdh.into()),
+        public_key: Some(point.public_key_der().to_vec().into()),
+        ..Default::default()
+    };
+    let read = |output: DeriveSharedSecretResponse| {
+        Point::from_uncompressed(output.shared_secret())
             .context("the node's program is too old for Tang")
     };
-    let product = calls.call("DeriveSharedSecret", input, read).await?;
+    let product = calls.call(&request, read).await?;
     Ok(jose::public_jwk(&product, Role::Exchange))
 }
 
@@ -62,12 +67,16 @@ pub(super) async fn advertise(
         signers.push(pinned);
     }
     let advertisement = Advertisement::new(&exchange.point, &listed);
-    let message = STANDARD.encode(advertisement.signing_input());
+
     let mut signatures = Vec::new();
     for MarkedKey { arn, .. } in signers {
-        let input =
-            json!({ "KeyId": arn, "Message": message, "SigningAlgorithm": "ECDSA_SHA_512" });
-        signatures.push(calls.call("Sign", input, read_signature).await?);
+        let request = SignRequest {
+            key_id: Some(arn),
+            message: Some(advertisement.signing_input().into()),
+            signing_algorithm: Some(SigningAlgorithmSpec::EcdsaSha512.into()),
+            ..Default::default()
+        };
+        signatures.push(calls.call(&request, read_signature).await?);
     }
     Ok(advertisement.with_signatures(&signatures))
 }
@@ -79,21 +88,11 @@ async fn find_key(
     alias: String,
     role: Role,
 ) -> Result<MarkedKey, Refusal> {
-    let whole = |output: &Value| Ok(output.clone());
-    let key = calls.call("GetPublicKey", json!({ "KeyId": alias }), whole).await?;
-    let arn = json_string_field(&key, "KeyId").to_owned();
-    let mut tags = Vec::new();
-    let mut marker = Value::Null;
-    loop {
-        let input = json!({ "KeyId": arn, "Marker": marker });
-        let mut page = calls.call("ListResourceTags", input, whole).await?;
-        tags.extend(page["Tags"].as_array().into_iter().flatten().cloned());
-        marker = page["NextMarker"].take();
-        if marker.is_null() {
-            break;
-        }
-    }
-    let tag = |name| tags.iter().find(|tag| tag["TagKey"] == name)?["TagValue"].as_str();
+    let request = GetPublicKeyRequest { key_id: Some(alias.clone()), ..Default::default() };
+    let key = calls.call(&request, Ok).await?;
+    let arn = key.key_id().to_owned();
+    let tags = list_tags(calls, &arn).await?;
+    let tag = |name| tags.iter().find(|tag| tag.tag_key() == name)?.tag_value.as_deref();
     if tag(MACHINE_TAG) != Some(machine.as_str()) {
         return Err(Refusal::forbidden(format!("{arn} lacks the tag {MACHINE_TAG}={machine}")));
     }
@@ -102,20 +101,25 @@ async fn find_key(
         return Err(Refusal::forbidden(cause));
     }
     let pinnable_beside = tag(PINNABLE_TAG).map(str::to_owned);
-    let der = binary_field(&key, "PublicKey").unwrap_or_default();
-    match Point::from_public_key_der(&der) {
-        Ok(point) if key["KeyUsage"] == role.usage().as_str() => {
+    match Point::from_public_key_der(key.public_key()) {
+        Ok(point) if key.key_usage().as_text() == role.usage().as_str() => {
             Ok(MarkedKey { arn, point, pinnable_beside })
         }
         _ => Err(Refusal::unknown_key(format!("{alias} is no {} key on P-521", role.name()))),
     }
 }
 
-fn read_signature(output: &Value) -> Result<Vec<u8>> {
-    ecdsa_encoding::to_fixed(&binary_field(output, "Signature")?, NUMBER_LEN)
-        .context("the signature is malformed")
+async fn list_tags(calls: &Calls<'_>, arn: &str) -> Result<Vec<Tag>, CallError> {
+    let tags = pager::all("ListResourceTags", |marker| async move {
+        let request = ListResourceTagsRequest { key_id: Some(arn.to_owned()), marker, limit: None };
+        let page = calls.call(&request, Ok).await?;
+        Ok((page.tags, page.next_marker))
+    });
+    tags.await.map_err(|error| {
+        error.downcast().unwrap_or_else(|other| CallError::Unavailable(other.to_string()))
+    })
 }
 
-fn binary_field(output: &Value, name: &str) -> Result<Vec<u8>> {
-    STANDARD.decode(json_string_field(output, name)).with_context(|| format!("read {name}"))
+fn read_signature(output: SignResponse) -> Result<Vec<u8>> {
+    ecdsa_encoding::to_fixed(output.signature(), NUMBER_LEN).context("the signature is malformed")
 }

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Result;
+use keystead_api::Request;
+use keystead_cluster_client::Kms;
 use keystead_types::tang::CLIENT_HEADER;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -41,16 +43,26 @@ impl Cluster {
 
 impl Calls<'_> {
     /// Calls a read-only operation. If `read` fails with the output, the next node is tried.
-    pub async fn call<T>(
+    pub async fn call<R: Request, T>(
         &self,
-        operation: &str,
-        input: Value,
-        read: fn(&Value) -> Result<T>,
+        request: &R,
+        read: fn(R::Response) -> Result<T>,
     ) -> Result<T, CallError> {
-        let (input, client) = (&input, &self.client.to_string());
-        let header = Some((CLIENT_HEADER, client.as_str()));
+        let client = &self.client.to_string();
         let attempt =
-            |node| async move { read(&Node::call(node, operation, input, header).await?) };
+            |node| async move { read(ForClient { node, client }.send(request).await?.message) };
         self.cluster.0.call(self.deadline, attempt).await
+    }
+}
+
+/// A node that learns the address of the client with each call.
+struct ForClient<'a> {
+    node: &'a Node,
+    client: &'a str,
+}
+
+impl Kms for ForClient<'_> {
+    async fn call_json(&self, operation: &'static str, input: &Value) -> Result<Value> {
+        self.node.call(operation, input, Some((CLIENT_HEADER, self.client))).await
     }
 }

@@ -7,19 +7,18 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use keystead_aws_client::json_string_field;
+use keystead_api::kms::{GenerateMacRequest, KeyMetadata, KeySpec, MacAlgorithmSpec};
+use keystead_cluster_client::Kms as _;
 use keystead_crypto::{gcm, random};
 use keystead_xks::ErrorName::{
     DependencyTimeoutException, InternalException, InvalidCiphertextException,
     KeyNotFoundException, UnsupportedOperationException, ValidationException,
 };
 use keystead_xks::{self as xks, Blob, ErrorResponse, HealthStatus};
-use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::kms::{Kms, to_xks_error};
 
-const HMAC_KEY_SPEC: &str = "HMAC_256";
 const DERIVATION_LABEL: &[u8] = b"keystead.v1.xks\0";
 /// The format version, which is the first byte of the ciphertext metadata.
 const FORMAT_VERSION: u8 = 1;
@@ -43,10 +42,10 @@ impl XksApi {
         for (flag, key) in served.chain(self.health_key.iter().map(|key| ("--health-key", key))) {
             match self.describe(key).await {
                 Ok(found) => ensure!(
-                    found["KeySpec"] == HMAC_KEY_SPEC,
-                    "{flag} {key} is a {} key; create one with the spec {HMAC_KEY_SPEC} and the usage \
+                    found.key_spec() == KeySpec::Hmac256,
+                    "{flag} {key} is a {} key; create one with the spec HMAC_256 and the usage \
                      GENERATE_VERIFY_MAC",
-                    json_string_field(&found, "KeySpec")
+                    found.key_spec().as_text()
                 ),
                 Err(error) if error.error_name == DependencyTimeoutException => break,
                 Err(_) => {}
@@ -99,11 +98,11 @@ impl XksApi {
 
     pub async fn metadata(&self, key: &str) -> XksResult<xks::KeyMetadata> {
         let found = self.describe(key).await?;
-        let (spec, usage) = match json_string_field(&found, "KeySpec") {
-            HMAC_KEY_SPEC => (xks::AES_256, xks::REQUIRED_KEY_USAGES.map(Into::into).into()),
-            other => (other, Vec::new()),
+        let (spec, usage) = match found.key_spec() {
+            KeySpec::Hmac256 => (xks::AES_256, xks::REQUIRED_KEY_USAGES.map(Into::into).into()),
+            other => (other.as_text(), Vec::new()),
         };
-        let status = if found["Enabled"] == true { xks::ENABLED } else { "DISABLED" };
+        let status = if found.enabled() { xks::ENABLED } else { "DISABLED" };
         Ok(xks::KeyMetadata { key_spec: spec.into(), key_usage: usage, key_status: status.into() })
     }
 
@@ -161,19 +160,21 @@ impl XksApi {
         Ok(xks::DecryptResponse { plaintext: Blob(plaintext) })
     }
 
-    async fn describe(&self, key: &str) -> XksResult<Value> {
-        let described = self.kms.call("DescribeKey", json!({ "KeyId": key })).await;
-        Ok(described.map_err(|error| to_xks_error(&error))?["KeyMetadata"].clone())
+    async fn describe(&self, key: &str) -> XksResult<KeyMetadata> {
+        Ok(self.kms.describe_key(key).await.map_err(|error| to_xks_error(&error))?.message)
     }
 
     /// Derives a message's AES key. Nothing is cached, so disabling the KMS key applies at once.
     async fn derive_aes_key(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
-        let message = Blob([DERIVATION_LABEL, metadata].concat());
-        let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
-        let output =
-            self.kms.call("GenerateMac", input).await.map_err(|error| to_xks_error(&error))?;
-        let Blob(mac) = serde_json::from_value(output["Mac"].clone()).or(Err(InternalException))?;
-        Ok(mac.into())
+        let request = GenerateMacRequest {
+            key_id: Some(key.to_owned()),
+            mac_algorithm: Some(MacAlgorithmSpec::HmacSha256.into()),
+            message: Some([DERIVATION_LABEL, metadata].concat().into()),
+            ..Default::default()
+        };
+        let reply = self.kms.send(&request).await.map_err(|error| to_xks_error(&error))?;
+        // The vector takes over the buffer, so that no copy of the key stays behind.
+        Ok(Zeroizing::new(reply.message.mac.ok_or(InternalException)?.into()))
     }
 }
 

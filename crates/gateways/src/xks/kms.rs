@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::connection::{Connection, has_rejected_credentials};
+use crate::connection::{Connection, retry_if_rejected};
 use crate::failover::{CallError, Failover};
 use crate::node::Node;
 
@@ -49,12 +49,14 @@ impl Kms {
             _ => Endpoints::Several(Failover::new(nodes).with_hedge_delay(HEDGE_DELAY)),
         }))
     }
+}
 
-    /// Calls a read-only operation.
-    pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
+/// Only read-only operations may be called, because several nodes may get the same call.
+impl keystead_cluster_client::Kms for Kms {
+    async fn call_json(&self, operation: &'static str, input: &Value) -> Result<Value> {
         match &self.0 {
             Endpoints::One(endpoint) => endpoint.call(operation, input).await,
-            Endpoints::Several(nodes) => call_any(nodes, operation, &input).await,
+            Endpoints::Several(nodes) => call_any(nodes, operation, input).await,
         }
     }
 }
@@ -96,23 +98,21 @@ impl OneEndpoint {
         Ok(Self { connection })
     }
 
-    /// Calls a read-only operation. If the credentials are rejected, reloads them and retries once.
-    async fn call(&self, operation: &str, input: Value) -> Result<Value> {
+    async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let calling = async {
             let connection = match &*self.connection.lock().await {
                 Ok(connection) => connection.clone(),
                 Err(error) => bail!("{error:#}"),
             };
-            let result = connection.call(operation, &input, None).await;
-            if !result.as_ref().is_err_and(has_rejected_credentials) {
-                return result;
-            }
-            self.reload(&connection).await?.call(operation, &input, None).await
+            let retry =
+                || async { self.reload(&connection).await?.call(operation, input, None).await };
+            retry_if_rejected(connection.call(operation, input, None), retry).await
         };
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }
 
-    /// Reloads the credentials, unless the failed connection has already been replaced.
+    /// Reloads the credentials, unless the failed connection has already been replaced. Unlike
+    /// a [`Node`], this keeps the endpoint and its open connections, because AWS does not wait.
     async fn reload(&self, failed: &Arc<Connection>) -> Result<Arc<Connection>> {
         let mut current = self.connection.lock().await;
         if let Ok(newer) = &*current

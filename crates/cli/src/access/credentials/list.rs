@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use keystead_cluster_client::pager::Pager;
 use keystead_review_api::credentials::{Credential, ListCredentials};
 use keystead_terminal::output::{self, escape_controls};
 use keystead_terminal::prompt::{eprint_line, warn};
@@ -41,20 +42,18 @@ fn parse_kind(text: &str) -> Result<CredentialKind, String> {
 pub async fn run(arguments: &ListArguments) -> Result<()> {
     let mut connection = arguments.connection.connect().await?;
     let user = arguments.user.as_ref().map(ToString::to_string);
-    let mut request = ListCredentials {
-        user,
-        kind: arguments.kind.map(|kind| kind.to_string()),
-        marker: String::new(),
-    };
+    let kind = arguments.kind.map(|kind| kind.to_string());
     let (mut rows, mut persons, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
-    let not_listed = loop {
+    let (mut pager, mut not_listed) = (Pager::new("ListCredentials"), Vec::new());
+    while let Some(marker) = pager.next_page() {
+        let request = ListCredentials { user: user.clone(), kind: kind.clone(), marker };
         let page = connection.call(&request).await?;
         rows.extend(page.credentials.iter().map(row));
         persons.extend(page.revoked_persons.iter().map(|person| json!(person)));
         gaps.extend(page.gaps);
-        let Some(marker) = page.next_marker else { break page.not_listed };
-        request.marker = marker;
-    };
+        not_listed = page.not_listed;
+        pager.continue_at(page.next_marker)?;
+    }
     let format = if arguments.json { Format::Json } else { arguments.output };
     match format {
         Format::Table => output::print_table(&TABLE_COLUMNS, &rows)?,

@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use clap::Args;
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::IamLists;
 use keystead_types::{GroupName, PARTITION, RoleName, UserName};
 
 use crate::access::listing::ACCESS_DENIED;

@@ -16,6 +16,7 @@ use keystead_review_api::stored_keys::EnrolKmipCertificate;
 use keystead_terminal::output::print_escaped;
 use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::lower_hex;
+use serde_json::{Value, json};
 
 use super::signing_request;
 use crate::arguments::certificate_file;
@@ -35,7 +36,7 @@ pub(super) struct CertificateArguments {
     #[arg(long, conflicts_with_all = ["certificate", "fingerprint"])]
     chain: bool,
     /// New folder for the certificate and its private key; default: kmip-NAME.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "PATH")]
     out: Option<PathBuf>,
     /// Days for which the new certificate is valid.
     #[arg(long, default_value_t = 1095, value_parser = clap::value_parser!(u32).range(1..=3650))]
@@ -66,7 +67,8 @@ impl ClientCertificate {
         Ok(Self { input, folder })
     }
 
-    pub async fn enrol(self, client: &Client, role: &str, key_arn: &str) -> Result<()> {
+    /// Returns the result that `--json` prints.
+    pub async fn enrol(self, client: &Client, role: &str, key_arn: &str) -> Result<Value> {
         let input = EnrolKmipCertificate {
             role_name: role.to_owned(),
             key_arn: key_arn.to_owned(),
@@ -78,16 +80,16 @@ impl ClientCertificate {
             .filter(|_| answer.as_ref().map_or_else(may_be_done, |_| true))
             .map(NewFolder::keep);
         let answer = answer?;
-        eprint_line(&format!(
-            "Enrolled the certificate {}.",
-            json_string_field(&answer, "Fingerprint")
-        ));
+        let fingerprint = json_string_field(&answer, "Fingerprint");
+        eprint_line(&format!("Enrolled the certificate {fingerprint}."));
         if answer["IsServed"] != true {
             warn([
                 "this node has no KMIP listener for the account; set kmip.listen and kmip.account",
             ]);
         }
-        folder.iter().flatten().try_for_each(|file| print_escaped(&file.display().to_string()))
+        let files = Vec::from_iter(folder.iter().flatten().map(|file| file.display().to_string()));
+        files.iter().try_for_each(|file| print_escaped(file))?;
+        Ok(json!({ "Role": role, "KeyArn": key_arn, "Fingerprint": fingerprint, "Files": files }))
     }
 }
 

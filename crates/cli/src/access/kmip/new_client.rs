@@ -3,9 +3,11 @@
 use anyhow::{Error, Result, ensure};
 use keystead_access::certificate_session::kmip_trust_policy;
 use keystead_aws_client::{Client, json_string_field, may_be_done};
+use keystead_cluster_client::Kms;
 use keystead_stored_keys::action::{self, POLICY_NAME};
+use keystead_terminal::output::print_json_result;
 use keystead_terminal::prompt::eprint_line;
-use serde_json::json;
+use serde_json::Value;
 
 use super::certificate::ClientCertificate;
 use crate::access::scope_key::ScopeKey;
@@ -34,21 +36,27 @@ pub(super) async fn create(
     let role_id = json_string_field(&answer["Role"], "RoleId").to_owned();
     let mut created = Created { client, role, role_id, has_policy: false, key_arn: None };
     match created.go_on(key, certificate).await {
-        Ok(key_arn) => key.add_alias(client, &key_arn).await,
-        Err(error) => return Err(created.abandon(error).await),
+        Ok((key_arn, result)) => {
+            key.add_alias(client, &key_arn).await;
+            print_json_result(&result)
+        }
+        Err(error) => Err(created.abandon(error).await),
     }
-    Ok(())
 }
 
 impl Created<'_> {
-    /// Returns the ARN of the client's key.
-    async fn go_on(&mut self, key: &ScopeKey, certificate: ClientCertificate) -> Result<String> {
+    /// Returns the ARN of the client's key, and the result that `--json` prints.
+    async fn go_on(
+        &mut self,
+        key: &ScopeKey,
+        certificate: ClientCertificate,
+    ) -> Result<(String, Value)> {
         let key_arn = match key {
             ScopeKey::Existing(arn) => arn.clone(),
             ScopeKey::New(_) => {
                 let input = ScopeKey::creation(&format!("the role {}", self.role));
-                let answer = self.client.change("CreateKey", &input).await?;
-                let arn = json_string_field(&answer["KeyMetadata"], "Arn");
+                let created = self.client.create_key(&input).await?;
+                let arn = created.arn();
                 eprint_line(&format!("Created key {arn}."));
                 self.key_arn.insert(arn.to_owned()).clone()
             }
@@ -58,7 +66,7 @@ impl Created<'_> {
             [("RoleName", self.role), ("PolicyName", POLICY_NAME), ("PolicyDocument", &policy)];
         self.client.change_iam("PutRolePolicy", &fields).await?;
         self.has_policy = true;
-        certificate.enrol(self.client, self.role, &key_arn).await.map(|()| key_arn)
+        certificate.enrol(self.client, self.role, &key_arn).await.map(|result| (key_arn, result))
     }
 
     async fn abandon(self, error: Error) -> Error {
@@ -79,8 +87,8 @@ impl Created<'_> {
             }
         }
         if let Some(arn) = &self.key_arn {
-            match self.client.change("ScheduleKeyDeletion", &json!({ "KeyId": arn })).await {
-                Ok(_) => eprint_line("Scheduled the deletion of the new key."),
+            match self.client.schedule_deletion(arn).await {
+                Ok(()) => eprint_line("Scheduled the deletion of the new key."),
                 Err(failure) => {
                     eprint_line(&format!("Key {arn} may remain. Its deletion failed: {failure:#}"))
                 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::IamLists;
 use keystead_review_api::sign_in::CONNECTED_ROLE_TAG;
 use keystead_types::{AccountId, OidcProviderArn, PARTITION};
 use percent_encoding::percent_decode_str;

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::{ListAccountsRequest, ListServicesRequest};
-use keystead_cluster_client::{AccountAccess, Backend, OperatorAccess};
+use keystead_cluster_client::{Backend, OperatorAccess};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::AccountId;
 
@@ -59,7 +59,7 @@ impl ScopeArguments {
                     let own = client.account().await?;
                     ensure!(own == wanted, "these credentials can see only account {own}");
                 }
-                Ok(vec![Backend { account: Some(AccountAccess::fixed(client)), operator: None }])
+                Ok(vec![Backend::of_client(&client)])
             }
             Source::Files(_) => anyhow::bail!("this needs a running node"),
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use keystead_cluster_client::pager::Pager;
 use keystead_region::clock;
 use keystead_review_api::{IdlePrincipal, ListUnusedAccess, UnusedAccess};
 use keystead_terminal::output::{self, escape_controls};
@@ -35,15 +36,16 @@ pub async fn run(UnusedArguments { since, by_action, scope }: UnusedArguments) -
     let (mut rows, mut hidden_keys, mut gaps) = (Vec::new(), Vec::new(), BTreeSet::new());
     let mut progress = Progress::new();
     for backend in scope.connect().await? {
-        let (mut marker, mut count) = (Some(String::new()), 0);
-        while let Some(after) = marker {
-            let request = ListUnusedAccess { since: since * 1000, marker: after, by_action };
+        let (mut pager, mut count) = (Pager::new("ListUnusedAccess"), 0);
+        while let Some(marker) = pager.next_page() {
+            let request = ListUnusedAccess { since: since * 1000, marker, by_action };
             let page = backend.review(&request).await.context("find the unused permissions")?;
             ensure!(
                 page.by_action == by_action,
                 "--by-action needs a node that is newer than 0.5.0"
             );
-            (marker, count) = (page.next_marker, count + page.examined);
+            pager.continue_at(page.next_marker)?;
+            count += page.examined;
             progress.show(&backend, (count, page.total));
             hidden_keys.extend(page.hidden_keys);
             for access in page.keys {

@@ -9,18 +9,19 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, value_parser};
-use keystead_aws_client::{Client, json_string_field};
+use keystead_api::kms::{CreateKeyRequest, ScheduleKeyDeletionRequest};
+use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_terminal::output::OutputFormat;
 use keystead_terminal::prompt::eprint_line;
 use keystead_terminal::{ProfileArguments, profile_conflict, signals};
-use serde_json::json;
 use tokio::time::timeout;
 
 use load::Load;
 use workload::Operation;
 
 /// The shortest waiting period that KMS allows.
-const DELETION_DAYS: u32 = 7;
+const DELETION_DAYS: i32 = 7;
 const MAX_DATA_KEY_BYTES: u16 = 1024;
 /// How long an endpoint may take to schedule the deletion, if there is another one to try.
 const ENDPOINT_PATIENCE: Duration = Duration::from_secs(3);
@@ -80,13 +81,14 @@ pub async fn run(arguments: BenchArguments) -> Result<()> {
     }
     let client = &clients[0];
     let input = arguments.operation.create_key_input(arguments.spec.as_deref());
-    let created = client.call("CreateKey", &input).await.context("create a key to measure with")?;
-    let key = json_string_field(&created["KeyMetadata"], "KeyId");
+    let created = client.send_json::<CreateKeyRequest>(&input).await;
+    let created =
+        created.context("create a key to measure with")?.message.key_metadata.unwrap_or_default();
+    let key = created.key_id();
     eprint_line(&format!("Created the key {key}."));
-    let algorithm = arguments.operation.first_algorithm(&created["KeyMetadata"]);
+    let algorithm = arguments.operation.first_algorithm(&created);
     let measured = measure(&arguments, &clients, key, algorithm, interrupted).await;
-    let input = json!({ "KeyId": key, "PendingWindowInDays": DELETION_DAYS });
-    let deleted = call_any(&clients, "ScheduleKeyDeletion", &input).await;
+    let deleted = schedule_deletion(&clients, key).await;
     if deleted.is_ok() {
         eprint_line(&format!("The key will be deleted in {DELETION_DAYS} days."));
     } else if let Err(error) = &measured {
@@ -105,11 +107,11 @@ async fn measure(
     arguments: &BenchArguments,
     clients: &[Arc<Client>],
     key: &str,
-    algorithm: Result<String>,
+    algorithm: Result<i32>,
     interrupted: impl Future<Output = ()>,
 ) -> Result<()> {
     let operation = arguments.operation;
-    let input = operation.input(&clients[0], key, &algorithm?, arguments.bytes.into()).await?;
+    let input = operation.input(&clients[0], key, algorithm?, arguments.bytes).await?;
     // A mistake in the arguments or the permissions is an error, not a result.
     for client in clients {
         let tried = client.call(operation.name(), &input).await;
@@ -134,16 +136,16 @@ async fn measure(
 }
 
 /// Tries the endpoints in turn, because one may have failed during the measurement.
-async fn call_any(
-    clients: &[Arc<Client>],
-    operation: &str,
-    input: &serde_json::Value,
-) -> Result<()> {
+async fn schedule_deletion(clients: &[Arc<Client>], key: &str) -> Result<()> {
+    let request = ScheduleKeyDeletionRequest {
+        key_id: Some(key.to_owned()),
+        pending_window_in_days: Some(DELETION_DAYS),
+    };
     let (last, others) = clients.split_last().context("there is no endpoint")?;
     for client in others {
-        if let Ok(Ok(_)) = timeout(ENDPOINT_PATIENCE, client.call(operation, input)).await {
+        if let Ok(Ok(_)) = timeout(ENDPOINT_PATIENCE, client.send(&request)).await {
             return Ok(());
         }
     }
-    last.call(operation, input).await.map(drop)
+    last.send(&request).await.map(drop)
 }

@@ -1,14 +1,15 @@
 //! Gets the data key of a file from KMS, as the AWS Encryption SDK's KMS keyrings do.
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use keystead_aws_client::{Client, error_code, json_string_field};
+use bytes::Bytes;
+use keystead_api::kms::{DecryptRequest, EncryptRequest, GenerateDataKeyRequest};
+use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::Kms;
 use keystead_crypto::Key32;
 use keystead_esdk::{EncryptedDataKey, EncryptionContext, MAX_DATA_KEYS};
 use keystead_terminal::output::escape_controls;
 use keystead_types::{KeyArn, KeyId};
-use serde_json::{Value, json};
+use zeroize::Zeroizing;
 
 const PROVIDER: &str = "aws-kms";
 
@@ -21,25 +22,36 @@ pub(super) async fn generate(
     ensure!(keys.len() <= MAX_DATA_KEYS, "a file can have at most {MAX_DATA_KEYS} keys");
     let (mut data_key, mut encrypted) = (None::<Key32>, Vec::new());
     for key in keys {
-        let mut input = json!({ "KeyId": key, "EncryptionContext": context });
-        let (operation, member, value) = match &data_key {
-            None => ("GenerateDataKey", "NumberOfBytes", 32.into()),
-            Some(plaintext) => ("Encrypt", "Plaintext", STANDARD.encode(plaintext.expose()).into()),
+        let (kms, key_id) = (client_for(client, key), Some(key.clone()));
+        let encryption_context = context.clone();
+        let failed = || match key.parse::<KeyId>().is_ok() || key.contains('/') {
+            true => format!("cannot use {key}"),
+            false => format!("cannot use {key}; an alias is written alias/{key}"),
         };
-        input[member] = value;
-        let answer = call(client, key, operation, &input).await.with_context(|| {
-            match key.parse::<KeyId>().is_ok() || key.contains('/') {
-                true => format!("cannot use {key}"),
-                false => format!("cannot use {key}; an alias is written alias/{key}"),
+        let (arn, ciphertext) = match &data_key {
+            None => {
+                let request = GenerateDataKeyRequest {
+                    key_id,
+                    encryption_context,
+                    number_of_bytes: Some(32),
+                    ..Default::default()
+                };
+                let answer = kms.send(&request).await.with_context(failed)?.message;
+                data_key = Some(to_data_key(answer.plaintext)?);
+                (answer.key_id, answer.ciphertext_blob)
             }
-        })?;
-        if data_key.is_none() {
-            data_key = Some(plaintext_of(&answer)?);
-        }
+            Some(data_key) => {
+                let plaintext = Some(Bytes::from_owner(Zeroizing::new(data_key.expose().to_vec())));
+                let request =
+                    EncryptRequest { key_id, encryption_context, plaintext, ..Default::default() };
+                let answer = kms.send(&request).await.with_context(failed)?.message;
+                (answer.key_id, answer.ciphertext_blob)
+            }
+        };
         encrypted.push(EncryptedDataKey {
             provider: PROVIDER.into(),
-            provider_info: json_string_field(&answer, "KeyId").into(),
-            ciphertext: STANDARD.decode(json_string_field(&answer, "CiphertextBlob"))?,
+            provider_info: arn.unwrap_or_default().into(),
+            ciphertext: ciphertext.unwrap_or_default().into(),
         });
     }
     Ok((data_key.context("there is no key")?, encrypted))
@@ -68,11 +80,14 @@ pub(super) async fn decrypt(
     let mut failures = Vec::new();
     for (arn, data_key) in &of_kms {
         for key in names_to_try(client, arn, accepted) {
-            let blob = STANDARD.encode(&data_key.ciphertext);
-            let input =
-                json!({ "KeyId": key, "CiphertextBlob": blob, "EncryptionContext": context });
-            match call(client, &key, "Decrypt", &input).await {
-                Ok(answer) => return plaintext_of(&answer),
+            let request = DecryptRequest {
+                key_id: Some(key.clone()),
+                ciphertext_blob: Some(data_key.ciphertext.clone().into()),
+                encryption_context: context.clone(),
+                ..Default::default()
+            };
+            match client_for(client, &key).send(&request).await {
+                Ok(answer) => return to_data_key(answer.message.plaintext),
                 // Without an answer, the other keys would fail too.
                 Err(error) if error_code(&error).is_none() => return Err(error),
                 Err(error) => failures.push((key, error)),
@@ -148,15 +163,16 @@ fn names_to_try(client: &Client, arn: &KeyArn, accepted: &[String]) -> Vec<Strin
     accepted.iter().filter(may_be_it).cloned().collect()
 }
 
-/// Calls KMS in the Region of `key` if that is an ARN, and otherwise in the caller's Region.
-async fn call(client: &Client, key: &str, operation: &str, input: &Value) -> Result<Value> {
+/// Returns a client for the Region of `key` if that is an ARN, and otherwise for the caller's.
+fn client_for(client: &Client, key: &str) -> Client {
     let region = key.strip_prefix("arn:").and_then(|rest| rest.split(':').nth(2));
     let region = region.filter(|name| name.parse::<keystead_types::Region>().is_ok());
-    client.clone().with_region(region).call(operation, input).await
+    client.clone().with_region(region)
 }
 
-fn plaintext_of(answer: &Value) -> Result<Key32> {
-    let bytes = zeroize::Zeroizing::new(STANDARD.decode(json_string_field(answer, "Plaintext"))?);
+fn to_data_key(plaintext: Option<Bytes>) -> Result<Key32> {
+    // The vector takes over the buffer, so that no copy of the key stays behind.
+    let bytes = Zeroizing::new(Vec::from(plaintext.unwrap_or_default()));
     let bytes =
         bytes.as_slice().try_into().map_err(|_| anyhow!("the data key does not have 32 bytes"))?;
     Ok(Key32::from_bytes(bytes)?)

@@ -10,10 +10,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use keystead_aws_client::{Client, json_string_field};
+use keystead_api::Timestamp;
+use keystead_api::kms::{
+    ExpirationModelType, GetParametersForImportRequest, ImportKeyMaterialRequest,
+};
+use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
@@ -22,7 +25,7 @@ use keystead_crypto::spec::{self, MAX_HMAC_KEY_LEN, UsageAlgorithms};
 use keystead_terminal::output;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::{KeySpec, UnixMillis};
-use serde_json::{Value, json};
+use serde_json::json;
 use zeroize::Zeroizing;
 
 /// The size limit of the input, which is more than any single key needs.
@@ -62,51 +65,49 @@ pub struct ImportArguments {
 
 pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Result<()> {
     let content = read_input(&arguments.file)?;
-    let answer = client.call("DescribeKey", &json!({ "KeyId": arguments.key_id })).await?;
-    let metadata = &answer["KeyMetadata"];
-    let spec: KeySpec =
-        json_string_field(metadata, "KeySpec").parse().context("read the key's spec")?;
+    let metadata = client.describe_key(&arguments.key_id).await?;
+    let spec: KeySpec = metadata.key_spec().as_text().parse().context("read the key's spec")?;
     let name = output::escape_controls(&arguments.file.to_string_lossy());
     let material = parse_material(spec, content, &name)?;
     let algorithm =
         arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::default_for(spec));
 
     // This command accepts an alias, but the import operations do not.
-    let key = json_string_field(metadata, "Arn");
+    let key = metadata.arn();
     let wrapping = (algorithm, arguments.wrapping_key_spec);
-    let mut input = wrapped_for_import(client, key, wrapping, &material, &name).await?;
-    input["ExpirationModel"] = match arguments.expires {
-        Some(_) => "KEY_MATERIAL_EXPIRES".into(),
-        None => "KEY_MATERIAL_DOES_NOT_EXPIRE".into(),
-    };
-    input["ValidTo"] = json!(arguments.expires.map(UnixMillis::seconds));
+    let mut request = wrapped_for_import(client, key, wrapping, &material, &name).await?;
+    if let Some(expires) = arguments.expires {
+        request.set_expiration_model(ExpirationModelType::KeyMaterialExpires);
+        request.valid_to = Some(Timestamp { seconds: expires.seconds().try_into()?, nanos: 0 });
+    }
+    request.key_material_description.clone_from(&arguments.description);
+    let mut input = json!(request);
+    // The server judges the user's text.
     input["ImportType"] = json!(arguments.import_type);
-    input["KeyMaterialDescription"] = json!(arguments.description);
-    let answer = client.change("ImportKeyMaterial", &input).await?;
+    let answer = client.send_json_change::<ImportKeyMaterialRequest>(&input).await?;
     if json {
-        output::print_object(true, &answer)
+        output::print_object(true, &answer.json)
     } else {
-        output::print_escaped(json_string_field(&answer, "KeyId"))
+        output::print_escaped(answer.key_id())
     }
 }
 
-/// Wraps key material for a key. Returns the input of ImportKeyMaterial, without its options.
+/// Wraps key material for a key. Returns the request that imports it without an expiration.
 pub async fn wrapped_for_import(
     client: &Client,
     key: &str,
     (algorithm, wrapping_key_spec): (WrappingAlgorithm, KeySpec),
     material: &[u8],
     name: &str,
-) -> Result<Value> {
+) -> Result<ImportKeyMaterialRequest> {
+    // The user may have named a spec that wraps nothing, and the server refuses that.
     let input = json!({
         "KeyId": key,
         "WrappingAlgorithm": algorithm.as_str(),
         "WrappingKeySpec": wrapping_key_spec.as_str(),
     });
-    let given = client.call("GetParametersForImport", &input).await?;
-    let public =
-        STANDARD.decode(json_string_field(&given, "PublicKey")).context("read the wrapping key")?;
-    let public = PublicKey::parse(wrapping_key_spec, &public)?;
+    let given = client.send_json::<GetParametersForImportRequest>(&input).await?.message;
+    let public = PublicKey::parse(wrapping_key_spec, given.public_key())?;
     let wrapped = import::wrap(&public, algorithm, material).map_err(|error| match error {
         OperationError::InvalidLength => anyhow::anyhow!(
             "{name} is too long for {}; use --wrapping-algorithm RSA_AES_KEY_WRAP_SHA_256",
@@ -114,11 +115,13 @@ pub async fn wrapped_for_import(
         ),
         other => other.into(),
     })?;
-    Ok(json!({
-        "KeyId": key,
-        "ImportToken": given["ImportToken"],
-        "EncryptedKeyMaterial": STANDARD.encode(wrapped),
-    }))
+    Ok(ImportKeyMaterialRequest {
+        key_id: Some(key.to_owned()),
+        import_token: given.import_token,
+        encrypted_key_material: Some(wrapped.into()),
+        expiration_model: Some(ExpirationModelType::KeyMaterialDoesNotExpire.into()),
+        ..Default::default()
+    })
 }
 
 /// Reads a file into a zeroising buffer, without leaving copies in other buffers.

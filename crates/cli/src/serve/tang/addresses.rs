@@ -4,13 +4,16 @@ use std::net::IpAddr;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use keystead_api::kms::UntagResourceRequest;
 use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_gateways::tang::jose::Role;
+use keystead_terminal::output::print_json_result;
 use keystead_types::IpNetwork;
 use keystead_types::tang::{ADDRESSES_TAG, MachineName};
 use serde_json::json;
 
-use super::keys::Key;
+use super::keys::{self, Key};
 
 const MAX_TAG_VALUE_LEN: usize = 256;
 
@@ -40,18 +43,19 @@ pub(super) async fn replace(client: &Client, name: &MachineName, new: &Addresses
     set(client, &key.id, value.as_deref()).await?;
     let now = Key::current(client, name, Role::Exchange).await?;
     ensure!(now.id == key.id, "{name} has got a new key meanwhile; repeat this command");
-    Ok(())
+    let networks = Vec::from_iter(new.ranges.iter().map(ToString::to_string));
+    print_json_result(&json!({ "Name": name.as_str(), "KeyId": key.id, "Networks": networks }))
 }
 
 pub(super) async fn set(client: &Client, key_id: &str, value: Option<&str>) -> Result<()> {
-    let (operation, input) = match value {
-        Some(value) => {
-            let tag = json!({ "TagKey": ADDRESSES_TAG, "TagValue": value });
-            ("TagResource", json!({ "KeyId": key_id, "Tags": [tag] }))
-        }
-        None => ("UntagResource", json!({ "KeyId": key_id, "TagKeys": [ADDRESSES_TAG] })),
+    if let Some(value) = value {
+        return keys::set_tag(client, key_id, ADDRESSES_TAG, value).await;
+    }
+    let request = UntagResourceRequest {
+        key_id: Some(key_id.to_owned()),
+        tag_keys: vec![ADDRESSES_TAG.to_owned()],
     };
-    client.change(operation, &input).await.map(drop)
+    client.send_change(&request).await.map(drop)
 }
 
 fn parse_range(text: &str) -> Result<IpNetwork> {

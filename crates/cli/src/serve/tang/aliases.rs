@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use keystead_aws_client::{Client, json_string_field};
-use keystead_cluster_client::pager::list_all_pages;
+use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_gateways::tang::jose;
 use keystead_types::tang::{ALIAS_PREFIX, MachineName};
 
@@ -40,13 +40,13 @@ impl Aliases {
 /// Returns the machines that have at least one alias.
 pub(super) async fn read(client: &Client) -> Result<BTreeMap<MachineName, Aliases>> {
     let mut machines = BTreeMap::<MachineName, Aliases>::new();
-    for alias in list_all_pages(client, "ListAliases", "Aliases").await? {
-        let Some(path) = json_string_field(&alias, "AliasName").strip_prefix(ALIAS_PREFIX) else {
+    for alias in client.list_aliases().await? {
+        let Some(path) = alias.alias_name().strip_prefix(ALIAS_PREFIX) else {
             continue;
         };
         let (name, rest) = path.split_once('/').map_or((path, None), |(name, it)| (name, Some(it)));
         let Ok(name) = name.parse() else { continue };
-        let target = json_string_field(&alias, "TargetKeyId").to_owned();
+        let target = alias.target_key_id().to_owned();
         match rest {
             None => machines.entry(name).or_default().exchange = Some(target),
             Some("signing") => machines.entry(name).or_default().signing = Some(target),

@@ -1,12 +1,13 @@
 //! `keystead tang import`.
 
 use anyhow::{Context, Result, bail, ensure};
+use keystead_api::kms::OriginType;
 use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_crypto::import::WrappingAlgorithm;
 use keystead_gateways::tang::jose::{self, PrivateKey, Role};
+use keystead_types::KeySpec;
 use keystead_types::tang::{MachineName, PINNABLE_TAG};
-use keystead_types::{KeySpec, Origin};
-use serde_json::json;
 
 use super::addresses::Addresses;
 use super::aliases::{self, Aliases};
@@ -43,8 +44,7 @@ async fn keep_pinnable(client: &Client, name: &MachineName, keys: &ServerKeys) -
     for thumbprint in &keys.pinnable {
         let key = Key::find(client, &name.thumbprint_alias(thumbprint)).await?;
         if let Some(key) = key.filter(|key| key.id != current.id && key.is_enabled()) {
-            let tag = json!({ "TagKey": PINNABLE_TAG, "TagValue": current.id });
-            client.change("TagResource", &json!({ "KeyId": key.id, "Tags": [tag] })).await?;
+            keys::set_tag(client, &key.id, PINNABLE_TAG, &current.id).await?;
         }
     }
     Ok(())
@@ -137,11 +137,10 @@ async fn import(
     key: &PrivateKey,
     template: Template,
 ) -> Result<String> {
-    let id = new.create(key.role, Origin::External, template).await?;
+    let id = new.create(key.role, OriginType::External, template).await?;
     let wrapping = (WrappingAlgorithm::default_for(KeySpec::EccNistP521), KeySpec::Rsa3072);
-    let mut input = wrapped_for_import(client, &id, wrapping, &key.pkcs8, "the key").await?;
-    input["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE".into();
-    client.change("ImportKeyMaterial", &input).await?;
+    let request = wrapped_for_import(client, &id, wrapping, &key.pkcs8, "the key").await?;
+    client.send_change(&request).await?;
     new.add_thumbprints(&id, &key.point).await?;
     Ok(id)
 }

@@ -3,35 +3,32 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use keystead_aws_client::{Client, error_code, json_string_field, may_be_done};
-use keystead_cluster_client::pager::list_pages_for;
+use keystead_api::kms::{
+    CreateKeyRequest, KeyMetadata, KeySpec, KeyState, KeyUsageType, ListResourceTagsRequest,
+    OriginType, Tag, TagResourceRequest,
+};
+use keystead_aws_client::{Client, error_code, may_be_done};
+use keystead_cluster_client::{Kms, pager};
 use keystead_crypto::ecmr::{self, Point};
 use keystead_gateways::tang::jose::{self, Role};
-use keystead_types::Origin;
 use keystead_types::tang::{ADDRESSES_TAG, MACHINE_TAG, MachineName};
-use serde_json::{Value, json};
 
 pub(super) type Tags = BTreeMap<String, String>;
 
 pub(super) struct Key {
     pub id: String,
-    pub metadata: Value,
+    pub metadata: KeyMetadata,
     pub tags: Tags,
 }
 
 impl Key {
     pub async fn find(client: &Client, reference: &str) -> Result<Option<Self>> {
-        let metadata = match client.call("DescribeKey", &json!({ "KeyId": reference })).await {
+        let metadata = match client.describe_key(reference).await {
             Err(error) if error_code(&error) == Some("NotFoundException") => return Ok(None),
-            found => found?["KeyMetadata"].take(),
+            found => found?.message,
         };
-        let id = json_string_field(&metadata, "KeyId").to_owned();
-        let tags =
-            list_pages_for(client, "ListResourceTags", json!({ "KeyId": id }), "Tags").await?;
-        let pair = |tag| ["TagKey", "TagValue"].map(|it| json_string_field(tag, it).to_owned());
-        let tags = tags.iter().map(|tag| pair(tag).into()).collect();
+        let id = metadata.key_id().to_owned();
+        let tags = list_tags(client, &id).await?;
         Ok(Some(Self { id, metadata, tags }))
     }
 
@@ -49,16 +46,35 @@ impl Key {
     }
 
     pub fn state(&self) -> &str {
-        json_string_field(&self.metadata, "KeyState")
+        self.metadata.key_state().as_text()
     }
 
     pub fn is_enabled(&self) -> bool {
-        self.state() == "Enabled"
+        self.metadata.key_state() == KeyState::Enabled
     }
 
     pub fn addresses(&self) -> Option<&str> {
         self.tags.get(ADDRESSES_TAG).map(String::as_str)
     }
+}
+
+async fn list_tags(client: &Client, id: &str) -> Result<Tags> {
+    let tags = pager::all("ListResourceTags", |marker| async move {
+        let request = ListResourceTagsRequest { key_id: Some(id.to_owned()), marker, limit: None };
+        let page = client.send(&request).await?.message;
+        Ok((page.tags, page.next_marker))
+    })
+    .await?;
+    Ok(tags.iter().map(|tag| (tag.tag_key().to_owned(), tag.tag_value().to_owned())).collect())
+}
+
+pub(super) async fn set_tag(client: &Client, id: &str, name: &str, value: &str) -> Result<()> {
+    let request = TagResourceRequest { key_id: Some(id.to_owned()), tags: vec![tag(name, value)] };
+    client.send_change(&request).await.map(drop)
+}
+
+fn tag(name: &str, value: &str) -> Tag {
+    Tag { tag_key: Some(name.to_owned()), tag_value: Some(value.to_owned()) }
 }
 
 pub(super) fn current_alias(name: &MachineName, role: Role) -> String {
@@ -69,9 +85,10 @@ pub(super) fn current_alias(name: &MachineName, role: Role) -> String {
 }
 
 pub(super) async fn public_key(client: &Client, key: &str) -> Result<Point> {
-    let output = client.call("GetPublicKey", &json!({ "KeyId": key })).await?;
-    let der = STANDARD.decode(json_string_field(&output, "PublicKey")).unwrap_or_default();
-    Point::from_public_key_der(&der).ok().with_context(|| format!("{key} is no key on P-521"))
+    let output = client.public_key(key).await?;
+    Point::from_public_key_der(output.public_key())
+        .ok()
+        .with_context(|| format!("{key} is no key on P-521"))
 }
 
 /// What a new key gets besides its mark.
@@ -98,29 +115,29 @@ impl<'a> NewKeys<'a> {
     pub async fn create(
         &mut self,
         role: Role,
-        origin: Origin,
+        origin: OriginType,
         template: Template,
     ) -> Result<String> {
         let Template { mut tags, policy } = template;
         tags.insert(MACHINE_TAG.to_owned(), self.name.to_string());
-        let tags = tags.iter().map(|(name, value)| json!({ "TagKey": name, "TagValue": value }));
-        let input = json!({
-            "KeySpec": ecmr::SPEC.as_str(),
-            "KeyUsage": role.usage().as_str(),
-            "Origin": origin.as_str(),
-            "Description": format!("Tang's {} key of {}", role.name(), self.name),
-            "Tags": Vec::from_iter(tags),
-            "Policy": policy,
-        });
-        let created = self.client.change("CreateKey", &input).await?;
-        let id = json_string_field(&created["KeyMetadata"], "KeyId").to_owned();
+        let request = CreateKeyRequest {
+            key_spec: KeySpec::from_text(ecmr::SPEC.as_str()).map(i32::from),
+            key_usage: KeyUsageType::from_text(role.usage().as_str()).map(i32::from),
+            origin: Some(origin.into()),
+            description: Some(format!("Tang's {} key of {}", role.name(), self.name)),
+            tags: tags.iter().map(|(name, value)| tag(name, value)).collect(),
+            policy,
+            ..Default::default()
+        };
+        let created = self.client.send_change(&request).await?.message;
+        let id = created.key_metadata.unwrap_or_default().key_id().to_owned();
         self.keys.push(id.clone());
         Ok(id)
     }
 
     /// Generates a marked key that Clevis can name, and returns its id.
     pub async fn generate(&mut self, role: Role, template: Template) -> Result<String> {
-        let id = self.create(role, Origin::AwsKms, template).await?;
+        let id = self.create(role, OriginType::AwsKms, template).await?;
         self.add_thumbprints(&id, &public_key(self.client, &id).await?).await?;
         Ok(id)
     }
@@ -134,8 +151,7 @@ impl<'a> NewKeys<'a> {
     }
 
     pub async fn add_alias(&mut self, alias: String, id: &str) -> Result<()> {
-        let input = json!({ "AliasName": alias, "TargetKeyId": id });
-        self.client.change("CreateAlias", &input).await?;
+        self.client.create_alias(&alias, id).await?;
         self.aliases.push(alias);
         Ok(())
     }
@@ -158,10 +174,10 @@ impl<'a> NewKeys<'a> {
 
     async fn undo(&self) -> Result<()> {
         for alias in &self.aliases {
-            self.client.change("DeleteAlias", &json!({ "AliasName": alias })).await?;
+            self.client.delete_alias(alias).await?;
         }
         for id in &self.keys {
-            self.client.change("ScheduleKeyDeletion", &json!({ "KeyId": id })).await?;
+            self.client.schedule_deletion(id).await?;
         }
         Ok(())
     }

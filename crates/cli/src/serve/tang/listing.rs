@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use keystead_aws_client::{Client, error_code, json_string_field};
+use keystead_cluster_client::to_millis;
 use keystead_gateways::tang::jose::{Role, SHA256_THUMBPRINT_LEN};
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_types::tang::{self, MachineName};
@@ -61,7 +62,8 @@ async fn describe(client: &Client, name: &MachineName, id: &str) -> Result<Value
         }
         Err(error) => return Err(error),
     };
-    let role = Role::ALL.into_iter().find(|role| key.metadata["KeyUsage"] == role.usage().as_str());
+    let usage = key.metadata.key_usage().as_text();
+    let role = Role::ALL.into_iter().find(|role| role.usage().as_str() == usage);
     let addresses = match key.addresses() {
         None => "any",
         Some(value) if tang::parse_addresses(value).is_some() => value,
@@ -72,6 +74,6 @@ async fn describe(client: &Client, name: &MachineName, id: &str) -> Result<Value
         "Role": role.map(Role::name),
         "State": if key.is_marked_for(name) { key.state() } else { "Unmarked" },
         "Addresses": addresses,
-        "Created": output::parse_time(&key.metadata["CreationDate"]).map(|time| time.to_string()),
+        "Created": key.metadata.creation_date.map(|time| to_millis(time).to_string()),
     }))
 }

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use keystead_aws_client::Client;
-use keystead_terminal::output::print_line;
+use keystead_cluster_client::Kms;
+use keystead_terminal::output::{print_json_result, print_line};
 use keystead_terminal::prompt::confirm;
 use keystead_types::tang::{MACHINE_TAG, MachineName};
 use serde_json::json;
@@ -26,10 +27,12 @@ pub(super) async fn remove(client: &Client, name: &MachineName, yes: bool) -> Re
     }
     confirm(yes, &format!("No disk of {name} will unlock any more. Remove the machine?"))?;
     for key in keys.iter().filter(|key| key.is_enabled()) {
-        client.change("DisableKey", &json!({ "KeyId": key.id })).await?;
+        client.disable_key(&key.id).await?;
     }
     for alias in aliases.names(name) {
-        client.change("DeleteAlias", &json!({ "AliasName": alias })).await?;
+        client.delete_alias(&alias).await?;
     }
-    keys.iter().try_for_each(|key| print_line(&key.id))
+    let ids = Vec::from_iter(keys.iter().map(|key| &key.id));
+    ids.iter().try_for_each(|id| print_line(id))?;
+    print_json_result(&json!({ "Name": name.as_str(), "KeyIds": ids }))
 }

@@ -1,10 +1,11 @@
 //! `keystead tang rotate`.
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_aws_client::{Client, json_string_field};
+use keystead_api::kms::{GetKeyPolicyRequest, UpdateAliasRequest};
+use keystead_aws_client::Client;
+use keystead_cluster_client::Kms;
 use keystead_gateways::tang::jose::Role;
 use keystead_types::tang::MachineName;
-use serde_json::json;
 
 use super::addresses;
 use super::keys::{Key, NewKeys, Template, current_alias};
@@ -31,13 +32,16 @@ pub(super) async fn rotate(client: &Client, name: &MachineName) -> Result<()> {
 
 /// Returns the id of a new key that has the alias, the policy and the tags of the old one.
 async fn replace(client: &Client, name: &MachineName, role: Role, old: &Key) -> Result<String> {
-    let policy = client.call("GetKeyPolicy", &json!({ "KeyId": old.id })).await?;
-    let policy = Some(json_string_field(&policy, "Policy").to_owned());
+    let request = GetKeyPolicyRequest { key_id: Some(old.id.clone()), policy_name: None };
+    let policy = Some(client.send(&request).await?.policy().to_owned());
     let mut new = NewKeys::new(client, name);
     let result = async {
         let id = new.generate(role, Template { tags: old.tags.clone(), policy }).await?;
-        let input = json!({ "AliasName": current_alias(name, role), "TargetKeyId": id });
-        client.change("UpdateAlias", &input).await?;
+        let request = UpdateAliasRequest {
+            alias_name: Some(current_alias(name, role)),
+            target_key_id: Some(id.clone()),
+        };
+        client.send_change(&request).await?;
         Ok(id)
     };
     let result = result.await;
@@ -48,7 +52,7 @@ async fn replace(client: &Client, name: &MachineName, role: Role, old: &Key) -> 
 async fn hand_over_limits(client: &Client, before: &Key, successor: &str) -> Result<()> {
     let old = Key::find(client, &before.id).await?.context("the old key is gone")?;
     if !old.is_enabled() {
-        client.change("DisableKey", &json!({ "KeyId": successor })).await?;
+        client.disable_key(successor).await?;
         bail!("the old key was disabled meanwhile, so the new one is disabled too");
     }
     if old.addresses() != before.addresses() {
