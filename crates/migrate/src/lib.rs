@@ -8,6 +8,7 @@ mod kv;
 mod plan;
 mod policy;
 mod prediction;
+mod report;
 mod source;
 mod target;
 mod transit;
@@ -22,7 +23,7 @@ use http::Uri;
 use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::transport::is_of_aws;
 use keystead_aws_client::{Client, error_code};
-use keystead_terminal::output::{print_escaped, print_line, print_table};
+use keystead_terminal::output::{print_escaped, print_line};
 use keystead_terminal::prompt::{self, confirm};
 use keystead_terminal::{ProfileArguments, profile_conflict};
 use keystead_types::KeyId;
@@ -30,6 +31,7 @@ use serde_json::json;
 
 use existing::ExistingKeys;
 use plan::{Action, Step};
+use report::Report;
 use source::Source;
 use target::Target;
 
@@ -41,7 +43,7 @@ const MATERIAL_WARNING: &str = "Key material does not come along: each copy is a
 #[derive(Args)]
 pub struct MigrateArguments {
     /// Endpoint of the old service, such as https://kms.eu-central-1.amazonaws.com.
-    #[arg(long, value_name = "URL", value_parser = parse_endpoint, required_unless_present = "from_kmip")]
+    #[arg(long, value_name = "SOURCE", value_parser = parse_endpoint, required_unless_present = "from_kmip")]
     from: Option<Uri>,
     /// Profile with the credentials for the old service.
     #[arg(long, value_name = "PROFILE", required_unless_present_any = ["from_transit", "from_kv", "from_kmip"])]
@@ -107,19 +109,26 @@ pub struct MigrateArguments {
 pub async fn run(arguments: MigrateArguments) -> Result<()> {
     arguments.profile.select();
     profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
-    let MigrateArguments { from, from_profile, from_region, keys, .. } = &arguments;
+    let mut report = Report::default();
+    let migrated = migrate(&arguments, &mut report).await;
+    // After a failure, a script still needs to know which keys were copied.
+    migrated.and(report.print(arguments.plan))
+}
+
+async fn migrate(arguments: &MigrateArguments, report: &mut Report) -> Result<()> {
+    let MigrateArguments { from, from_profile, from_region, keys, .. } = arguments;
     if let Some(address) = &arguments.from_kmip {
         let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;
-        return kmip::run(&arguments, address, &client).await;
+        return kmip::run(arguments, address, &client, report).await;
     }
     let from = from.as_ref().context("--from is missing")?;
     ensure!(from.scheme().is_some(), "--from needs https:// or http://");
     let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;
     if let Some(mount) = &arguments.from_kv {
-        return kv::run(&arguments, (from, mount), &client).await;
+        return kv::run(arguments, (from, mount), &client, report).await;
     }
     let Some(from_profile) = from_profile else {
-        return transit::run(&arguments, from, &client).await;
+        return transit::run(arguments, from, &client, report).await;
     };
     if arguments.to_transit.is_some() {
         prompt::warn(["--to-transit is not used: it applies only to the keys of --from-transit"]);
@@ -146,10 +155,11 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
         "From {from} in {region}, to the account {} at {endpoint}:\n",
         target.account
     ))?;
+    show_plan(&steps, report)?;
     if steps.is_empty() {
         return print_line("The old service has no keys there. If it should, check --from-region.");
     }
-    print_plan(&steps)?;
+
     existing.print()?;
     existing.require_accepted_in_plan()?;
     let count =
@@ -162,7 +172,7 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
         print_line(&format!("\n{MATERIAL_WARNING}\n"))?;
         if !arguments.plan {
             confirm(arguments.yes, &format!("Copy {to_copy} of {} keys?", steps.len()))?;
-            failed += execute(&target, &steps).await?;
+            failed += execute(&target, &steps, report).await?;
         }
     }
     ensure!(
@@ -184,7 +194,7 @@ fn check_transport(endpoint: &Uri, allows_plain_http: bool) -> Result<()> {
     Ok(())
 }
 
-fn print_plan(steps: &[Step]) -> Result<()> {
+fn show_plan(steps: &[Step], report: &mut Report) -> Result<()> {
     let row = |Step { key, action, notes }: &Step| {
         json!({
             "Action": action.name(),
@@ -195,20 +205,22 @@ fn print_plan(steps: &[Step]) -> Result<()> {
             "Notes": notes.join("; "),
         })
     };
-    print_table(
-        &["Action", "KeyId", "Aliases", "KeySpec", "KeyState", "Notes"],
-        &Vec::from_iter(steps.iter().map(row)),
-    )
+    let columns = ["Action", "KeyId", "Aliases", "KeySpec", "KeyState", "Notes"];
+    report.show_plan(&columns, "KeyId", steps.iter().map(row).collect())
 }
 
 /// Copies the keys, and returns how many of them the cluster refused.
-async fn execute(target: &Target, steps: &[Step]) -> Result<usize> {
+async fn execute(target: &Target, steps: &[Step], report: &mut Report) -> Result<usize> {
     let mut refused = 0;
     for Step { key, action, .. } in steps {
         let (Action::Copy(settings) | Action::Finish(settings)) = action else { continue };
         let id = key.field("KeyId");
-        match target.copy(key, settings).await {
-            Ok(copy) => print_escaped(&format!("copied  {id} to {copy}"))?,
+        match target.copy(key, settings).await.inspect_err(|error| report.note_failure(id, error)) {
+            Ok(copy) => {
+                report.note_success(id, "copied");
+                report.note(id, "CopyKeyId", &copy);
+                print_escaped(&format!("copied  {id} to {copy}"))?;
+            }
             Err(error) if error_code(&error).is_some() => {
                 refused += 1;
                 let alias =

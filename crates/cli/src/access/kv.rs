@@ -8,8 +8,9 @@ use keystead_cluster_client::stored_keys as api;
 use keystead_crypto::bearer_token;
 use keystead_review_api::stored_keys::{CheckKvMount, CreateKvMount};
 use keystead_stored_keys::action;
-use keystead_terminal::output::print_line;
+use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::eprint_line;
+use serde_json::json;
 
 use super::key_permissions::KeyPermissions;
 use super::options::EndpointArguments;
@@ -56,16 +57,26 @@ pub async fn run(KvArguments { endpoint, command }: KvArguments) -> Result<()> {
         Ok(access_key) => access_key,
         Err(error) => return Err(setup.abandon(error).await),
     };
-    match create_mount(&client, &mut setup, &key, &arguments).await {
-        Ok(key_arn) => key.add_alias(&client, &key_arn).await,
+    let key_arn = match create_mount(&client, &mut setup, &key, &arguments).await {
+        Ok(key_arn) => key_arn,
         Err(error) => return Err(setup.abandon(error).await),
-    }
+    };
+    key.add_alias(&client, &key_arn).await;
     let field = |name| json_string_field(&access_key, name);
     let token = bearer_token::of_access_key(field("AccessKeyId"), field("SecretAccessKey"));
     let scheme = if is_https(client.endpoint()) { "https" } else { "http" };
     let authority = client.endpoint().authority().context("the endpoint has no host")?;
-    let address = shlex::try_quote(&format!("{scheme}://{authority}"))?.into_owned();
-    print_line(&format!("export VAULT_ADDR={address}\nexport VAULT_TOKEN={token}"))
+    let address = format!("{scheme}://{authority}");
+    let text =
+        format!("export VAULT_ADDR={}\nexport VAULT_TOKEN={token}", shlex::try_quote(&address)?);
+    let result = json!({
+        "Mount": name,
+        "UserName": name,
+        "KeyArn": key_arn,
+        "VaultAddress": address,
+        "VaultToken": token.as_str(),
+    });
+    print_result(&text, &result)
 }
 
 async fn check_mount(client: &Client, name: &str, key: &ScopeKey) -> Result<()> {

@@ -18,6 +18,7 @@ use keystead_terminal::output::{print_escaped, print_line, print_table};
 use keystead_terminal::prompt::{self, confirm};
 use serde_json::json;
 
+use super::report::Report;
 use super::{MigrateArguments, check_transport};
 use source::{Refused, Source};
 
@@ -40,6 +41,7 @@ pub(super) async fn run(
     arguments: &MigrateArguments,
     address: &str,
     client: &Client,
+    report: &mut Report,
 ) -> Result<()> {
     keystead_terminal::process::harden_process();
     check_transport(client.endpoint(), arguments.allow_plain_http)?;
@@ -57,13 +59,15 @@ pub(super) async fn run(
         .await
         .with_context(|| format!("read the objects at {address}"))?;
     print_line(&format!("From {address}, to {key_arn}:\n"))?;
-    if steps.is_empty() && unlisted == 0 {
-        return print_line("The old server shows no objects to this certificate.");
+    let columns = ["Action", "Id", "Type", "State", "Names", "Notes"];
+    report.show_plan(&columns, "Id", steps.iter().map(Step::row).collect())?;
+    if steps.is_empty() {
+        if unlisted == 0 {
+            return print_line("The old server shows no objects to this certificate.");
+        }
+        // The plan lacks objects that exist, so it shows as a table without rows.
+        print_table(&columns, &[])?;
     }
-    print_table(
-        &["Action", "Id", "Type", "State", "Names", "Notes"],
-        &Vec::from_iter(steps.iter().map(Step::row)),
-    )?;
     let count = |action| steps.iter().filter(|step| step.action == action).count();
     let mut failed = count(Action::Fail);
     if count(Action::Copy) > 0 && !arguments.plan {
@@ -74,8 +78,12 @@ pub(super) async fn run(
         // The server may have closed the first connection while the question was open.
         let mut source = connect().await?;
         for step in steps.iter().filter(|step| step.action == Action::Copy) {
-            match copy(&mut source, client, &key_arn, &step.id).await {
-                Ok(result) => print_escaped(&format!("{result:8}{}", step.id))?,
+            let copied = copy(&mut source, client, &key_arn, &step.id).await;
+            match copied.inspect_err(|error| report.note_failure(&step.id, error)) {
+                Ok(result) => {
+                    report.note_success(&step.id, result);
+                    print_escaped(&format!("{result:8}{}", step.id))?;
+                }
                 Err(error)
                     if error.is::<Refused>()
                         || error_code(&error) == Some("ValidationException") =>

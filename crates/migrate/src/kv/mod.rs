@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use http::{Method, Uri};
 use keystead_aws_client::Client;
-use keystead_terminal::output::{escape_controls, print_escaped, print_line, print_table};
+use keystead_terminal::output::{escape_controls, print_escaped, print_line};
 use keystead_terminal::prompt::{self, confirm};
 use serde_json::Value;
 
+use super::report::Report;
 use super::vault_api::{Api, is_outage, mount_path, refusal_status};
 use super::{MigrateArguments, check_transport, vault_access};
 use plan::Step;
@@ -21,6 +22,7 @@ pub(super) async fn run(
     arguments: &MigrateArguments,
     (from, mount): (&Uri, &str),
     client: &Client,
+    report: &mut Report,
 ) -> Result<()> {
     keystead_terminal::process::harden_process();
     let from_mount = mount_path(mount, "KV")?;
@@ -36,13 +38,12 @@ pub(super) async fn run(
     let steps = plan::make(&source, &arguments.keys).await.map_err(explain)?;
 
     print_line(&format!("From {from_mount} at {from}, to {to_mount} at {}:\n", client.endpoint()))?;
+    let columns = ["Action", "Path", "Versions", "Notes"];
+    report.show_plan(&columns, "Path", steps.iter().map(Step::row).collect())?;
     if steps.is_empty() {
         return print_line("The old service has no paths there.");
     }
-    print_table(
-        &["Action", "Path", "Versions", "Notes"],
-        &Vec::from_iter(steps.iter().map(Step::row)),
-    )?;
+
     print_line(
         "\nDeleted and destroyed versions bring only their numbers. The source is only read.",
     )?;
@@ -53,7 +54,7 @@ pub(super) async fn run(
     let mut failed = steps.iter().filter(|step| step.metadata.is_err()).count();
     if !to_copy.is_empty() && !arguments.plan {
         confirm(arguments.yes, &format!("Copy {} of {} paths?", to_copy.len(), steps.len()))?;
-        failed += execute(&source, &target, &to_copy).await?;
+        failed += execute(&source, &target, &to_copy, report).await?;
         if failed == 0 {
             check_unchanged(&steps, &plan::make(&source, &arguments.keys).await.map_err(explain)?)?;
         }
@@ -95,11 +96,20 @@ async fn connect(client: &Client, mount: &str) -> Result<Api> {
 }
 
 /// Copies the paths, and returns how many of them have failed.
-async fn execute(source: &Source, target: &Api, steps: &[&Step]) -> Result<usize> {
+async fn execute(
+    source: &Source,
+    target: &Api,
+    steps: &[&Step],
+    report: &mut Report,
+) -> Result<usize> {
     let mut failed = 0;
     for step in steps {
-        match copy_path(source, target, step).await {
-            Ok(result) => print_escaped(&format!("{result:8}{}", step.path))?,
+        let copied = copy_path(source, target, step).await;
+        match copied.inspect_err(|error| report.note_failure(&step.path, error)) {
+            Ok(result) => {
+                report.note_success(&step.path, result);
+                print_escaped(&format!("{result:8}{}", step.path))?;
+            }
             Err(error) if is_outage(&error) => {
                 return Err(
                     error.context(format!("stopped at {}; repeat the command to go on", step.path))

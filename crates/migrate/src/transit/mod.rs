@@ -10,18 +10,24 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use http::Uri;
 use keystead_aws_client::{Client, error_code};
-use keystead_terminal::output::{escape_controls, print_escaped, print_line, print_table};
+use keystead_terminal::output::{escape_controls, print_escaped, print_line};
 use keystead_terminal::prompt::{self, confirm};
 use serde_json::json;
 
 use super::existing::ExistingKeys;
+use super::report::Report;
 use super::vault_api::{mount_path, refusal_status};
 use super::{MigrateArguments, check_transport};
 use plan::{Action, Step};
 use source::Source;
 use target::Target;
 
-pub(super) async fn run(arguments: &MigrateArguments, from: &Uri, client: &Client) -> Result<()> {
+pub(super) async fn run(
+    arguments: &MigrateArguments,
+    from: &Uri,
+    client: &Client,
+    report: &mut Report,
+) -> Result<()> {
     keystead_terminal::process::harden_process();
     let from_mount = mount_path(arguments.from_transit.as_deref().unwrap_or_default(), "transit")?;
     let to_mount = mount_path(arguments.to_transit.as_deref().unwrap_or(from_mount), "transit")?;
@@ -39,9 +45,7 @@ pub(super) async fn run(arguments: &MigrateArguments, from: &Uri, client: &Clien
 
     let to = client.endpoint();
     print_line(&format!("From {from_mount} at {from}, to {to_mount} at {to}:\n"))?;
-    if steps.is_empty() {
-        return print_line("The old service has no keys there.");
-    }
+
     let row = |step: &Step| {
         json!({
             "Action": step.action.name(),
@@ -51,10 +55,11 @@ pub(super) async fn run(arguments: &MigrateArguments, from: &Uri, client: &Clien
             "Notes": step.notes.join("; "),
         })
     };
-    print_table(
-        &["Action", "Name", "Type", "Versions", "Notes"],
-        &Vec::from_iter(steps.iter().map(row)),
-    )?;
+    let columns = ["Action", "Name", "Type", "Versions", "Notes"];
+    report.show_plan(&columns, "Name", steps.iter().map(row).collect())?;
+    if steps.is_empty() {
+        return print_line("The old service has no keys there.");
+    }
     existing.print()?;
     existing.require_accepted_in_plan()?;
     let count =
@@ -72,7 +77,7 @@ pub(super) async fn run(arguments: &MigrateArguments, from: &Uri, client: &Clien
         print_line(&format!("\n{}\n", differences::of_keys(&keys)))?;
         if !arguments.plan {
             confirm(arguments.yes, &format!("Copy {to_copy} of {} keys?", steps.len()))?;
-            failed += execute(&source, &target, &steps).await?;
+            failed += execute(&source, &target, &steps, report).await?;
             let changes = changes_since_plan(&source, &steps, arguments.keys.is_empty()).await;
             prompt::warn(changes.iter().map(|change| escape_controls(change)));
         }
@@ -86,11 +91,20 @@ pub(super) async fn run(arguments: &MigrateArguments, from: &Uri, client: &Clien
 }
 
 /// Copies the keys, and returns how many of them a server refused.
-async fn execute(source: &Source, target: &Target, steps: &[Step]) -> Result<usize> {
+async fn execute(
+    source: &Source,
+    target: &Target,
+    steps: &[Step],
+    report: &mut Report,
+) -> Result<usize> {
     let mut refused = 0;
     for step in steps.iter().filter(|step| matches!(step.action, Action::Copy | Action::Add)) {
-        match copy(source, target, step).await {
-            Ok(()) => print_escaped(&format!("copied  {}", step.name))?,
+        let copied = copy(source, target, step).await;
+        match copied.inspect_err(|error| report.note_failure(&step.name, error)) {
+            Ok(()) => {
+                report.note_success(&step.name, "copied");
+                print_escaped(&format!("copied  {}", step.name))?;
+            }
             Err(error) if concerns_one_key(&error) => {
                 refused += 1;
                 print_escaped(&format!("failed  {}: {error:#}", step.name))?;

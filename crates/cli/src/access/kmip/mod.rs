@@ -131,14 +131,14 @@ async fn renew(client: &Client, arguments: &ClientArguments) -> Result<()> {
              were removed, add --key with the key that the policy of the role {role} names"
         ),
     };
-    ClientCertificate::prepare(name, &arguments.certificate)?
+    let result = ClientCertificate::prepare(name, &arguments.certificate)?
         .enrol(client, &role, &key_arn)
         .await?;
     eprint_line(&match last {
         Some(_) => "Earlier certificates still work. Once the client has the new one, run `keystead kmip remove FINGERPRINT`.".to_owned(),
         None => format!("The certificate gets stored keys only if the policy of the role {role} allows {key_arn}."),
     });
-    Ok(())
+    output::print_json_result(&result)
 }
 
 async fn list(client: &Client, is_json: bool) -> Result<()> {
@@ -184,7 +184,7 @@ async fn remove(client: &Client, which: &str, yes: bool) -> Result<()> {
         yes,
         &format!("Remove {}? Its client can then fetch no key.", fingerprints.join(" and ")),
     )?;
-    for fingerprint in fingerprints {
+    for fingerprint in &fingerprints {
         api::change(client, &RemoveKmipCertificate { fingerprint: fingerprint.clone() }).await?;
         eprint_line(&format!("Removed {fingerprint}."));
     }
@@ -192,5 +192,5 @@ async fn remove(client: &Client, which: &str, yes: bool) -> Result<()> {
     if let Some(command) = renewal {
         eprint_line(&format!("Its stored keys stay. For a new certificate, run `{command}`."));
     }
-    Ok(())
+    output::print_json_result(&json!({ "RemovedFingerprints": fingerprints }))
 }
