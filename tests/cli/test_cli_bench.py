@@ -113,5 +113,5 @@ def test_a_key_for_something_else(node, key):
 def test_it_names_a_key_that_it_may_not_delete(node, kms):
     user = new_user(node, allow(["kms:CreateKey", "kms:PutKeyPolicy", "kms:Enc*"]))
     done = bench(node, *SHORT, **variables_of(user))
-    assert done.returncode == 3 and "keystead key schedule-deletion --key-id" in done.stderr
+    assert done.returncode == 3 and "keystead key schedule-deletion " in done.stderr
     assert state_of_created_key(kms, done.stderr) == "Enabled"

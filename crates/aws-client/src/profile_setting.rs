@@ -1,8 +1,7 @@
 //! The settings of a profile that Keystead honours or refuses. No other setting can be read.
 //!
-//! `docs/use/clients.md#profiles` says why the others are harmless.
-//! `tests/cli/test_profile_settings.py` compares that page with this file and with
-//! botocore.
+//! `tests/cli/test_profile_settings.py` says why the others are harmless, and compares both lists
+//! with botocore.
 
 #[derive(Clone, Copy)]
 pub(crate) enum Setting {

@@ -75,7 +75,9 @@ fn every_command_has_an_example_of_itself_in_the_present_spelling() {
 #[test]
 fn the_first_screen_is_short_and_each_other_command_is_in_its_group_and_in_the_full_list() {
     let program = program();
-    let Ok(Request::Help(all)) = command_line::parse(&Arguments::command, split("keystead help --all")) else {
+    let Ok(Request::Help(all)) =
+        command_line::parse(&Arguments::command, split("keystead help --all"))
+    else {
         panic!("there is no list of all commands");
     };
     for (path, _) in tree::runnable(&program, "") {
@@ -185,7 +187,8 @@ fn a_mistake_gets_the_command_that_was_meant() {
         ("user delete ann --force", "user delete ann --yes"),
         ("key list --output jsn", "key list --output json"),
     ] {
-        let Err(mistake) = command_line::parse(&Arguments::command, split(&format!("keystead {typed}")))
+        let Err(mistake) =
+            command_line::parse(&Arguments::command, split(&format!("keystead {typed}")))
         else {
             panic!("{typed} is no mistake");
         };
@@ -199,7 +202,9 @@ fn a_mistake_gets_the_command_that_was_meant() {
 
 #[test]
 fn an_incomplete_command_gets_its_examples() {
-    let Err(mistake) = command_line::parse(&Arguments::command, split("keystead key allow alias/a")) else {
+    let Err(mistake) =
+        command_line::parse(&Arguments::command, split("keystead key allow alias/a"))
+    else {
         panic!("the command needs a user, a group or a role");
     };
     assert!(mistake.advice.contains("Examples:") && mistake.advice.contains("--user"));

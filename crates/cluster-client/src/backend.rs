@@ -112,17 +112,6 @@ impl Backend {
         Ok(serde_json::from_slice(&admin.review(request).await?.json)?)
     }
 
-    /// Calls KMS. With `if_policy`, PutKeyPolicy replaces only the policy of that version.
-    pub async fn kms(
-        &self,
-        operation: &str,
-        input: &Value,
-        if_policy: Option<&str>,
-    ) -> Result<Value> {
-        let header = if_policy.map(|version| (api::IF_POLICY_HEADER, version));
-        self.kms_with_header(operation, input, header).await
-    }
-
     /// Returns a KMS whose PutKeyPolicy replaces only the policy of this version.
     pub fn if_policy(&self, version: &str) -> impl Kms {
         WithHeader { backend: self, name: api::IF_POLICY_HEADER, value: Some(version.to_owned()) }

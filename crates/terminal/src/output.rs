@@ -222,15 +222,6 @@ pub fn print_object(json: bool, value: &Value) -> Result<()> {
     }
 }
 
-/// Prints the whole response as JSON if `json` is set. Otherwise prints only the field `name`.
-pub fn print_field(json: bool, response: &Value, name: &str) -> Result<()> {
-    if json {
-        print_object(true, response)
-    } else {
-        print_line(response[name].as_str().unwrap_or_default())
-    }
-}
-
 /// Prints rows as a table with aligned columns.
 pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];
@@ -268,7 +259,7 @@ pub fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()
 
 /// Parses a timestamp of the AWS API: seconds since the epoch.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
-pub fn parse_time(value: &Value) -> Option<UnixMillis> {
+fn parse_time(value: &Value) -> Option<UnixMillis> {
     Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))
 }
 

@@ -258,7 +258,7 @@ impl Field {
             .ok_or_else(|| Fault::invalid(format!("{name} is not supported: {reason}")))
     }
 
-    /// Accepts any value. The reason must also be in `docs/reference/transit-differences.md#refused-inputs`.
+    /// Accepts any value. The reason must also be in `docs/reference/transit-differences.md#ignored-inputs`.
     pub fn ignore(self, _reason: &'static str) {}
 }
 

@@ -24,7 +24,7 @@ pub(super) struct CredentialArguments {
     #[arg(long, conflicts_with = "output")]
     json: bool,
     /// Write the credential to a new file that only you can read; default: standard output.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "PATH")]
     out: Option<PathBuf>,
     /// Replace the file of --out if it exists.
     #[arg(long, requires = "out")]

@@ -53,7 +53,7 @@ pub struct ExplainArguments {
     #[command(flatten)]
     node: NodeArguments,
     /// ARN of a root, a user, a role or a session.
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "PRINCIPAL")]
     principal: String,
     #[command(flatten)]
     request: RequestArguments,

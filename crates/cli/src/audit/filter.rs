@@ -23,7 +23,7 @@ pub struct FilterArguments {
     #[arg(long)]
     result: Option<String>,
     /// Account whose records are shown.
-    #[arg(long)]
+    #[arg(long, value_name = "ID")]
     account: Option<AccountId>,
     /// Access key or certificate's fingerprint that made the request, or from which its session came.
     #[arg(long, value_name = "ID", visible_alias = "credential")]

@@ -35,6 +35,7 @@ pub struct SourceArguments {
 }
 
 #[derive(Args)]
+#[command(next_help_heading = "Files in the place of a cluster")]
 pub struct FileArguments {
     /// Read a plain audit file of any release, an export in JSON or a delivered file, also in gzip or zstd; may be repeated.
     #[arg(long = "file", value_name = "FILE", num_args = 1.., conflicts_with_all = NODE_OPTIONS, conflicts_with_all = ["endpoint_url", "profile"])]

@@ -45,7 +45,7 @@ pub struct TraceArguments {
     #[arg(value_name = "ID", required_unless_present = "principal")]
     credential: Option<CredentialId>,
     /// Follow all credentials of a user, a role, an OIDC subject or `operator:NAME`.
-    #[arg(long, value_name = "NAME", conflicts_with = "credential")]
+    #[arg(long, value_name = "PRINCIPAL", conflicts_with = "credential")]
     principal: Option<String>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Table)]

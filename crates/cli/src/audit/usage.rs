@@ -29,7 +29,7 @@ const VERSION_COLUMNS: [&str; 5] = ["Version", "Retired", "Uses", "LastUsed", "P
 pub struct UsageArguments {
     /// Key id, ARN or alias; the id or ARN also of a deleted key.
     key: String,
-    /// Read every record instead of the daily counts: exact times and all session names, but slow.
+    /// Read every record, which is slow. Without it, the answer says so if it has rounded to whole days, and may lack session names.
     #[arg(long)]
     from_records: bool,
     #[command(flatten)]

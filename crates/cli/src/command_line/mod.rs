@@ -54,7 +54,7 @@ pub fn parse(declare: &dyn Fn() -> Command, words: Vec<OsString>) -> Result<Requ
     let named = tree::find(&program, &words).path;
     let mut program = match words.iter().any(|word| word == "help") {
         true => complete(program),
-        false => tree::map_one(program, &named, &complete_one),
+        false => tree::map_along(program, &named, &complete_one),
     };
     match program.try_get_matches_from_mut(&words) {
         Ok(matches) => Ok(Request::Run {

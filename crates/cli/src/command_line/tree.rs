@@ -20,13 +20,17 @@ pub fn map(program: Command, change: &dyn Fn(Command, &str) -> Command) -> Comma
     map_at(program, "", change)
 }
 
-/// Applies `change` only to the command at `path`.
-pub fn map_one(program: Command, path: &str, change: &dyn Fn(Command, &str) -> Command) -> Command {
-    fn descend(command: Command, names: &[&str], change: &dyn Fn(Command) -> Command) -> Command {
-        let Some((name, rest)) = names.split_first() else { return change(command) };
-        command.mut_subcommands(|inner| if inner.get_name() == *name { descend(inner, rest, change) } else { inner })
-    }
-    descend(program, &Vec::from_iter(path.split_whitespace()), &|command| change(command, path))
+/// Like [`map`], but changes only the command at `path` and the groups above it.
+pub fn map_along(
+    program: Command,
+    path: &str,
+    change: &dyn Fn(Command, &str) -> Command,
+) -> Command {
+    map(program, &|command, own| {
+        let is_on_the_way = own.is_empty()
+            || path.strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
+        if is_on_the_way { change(command, own) } else { command }
+    })
 }
 
 /// Returns the commands that do something, with their paths. Mere groups are left out.
@@ -53,7 +57,8 @@ pub fn find<'a>(program: &'a Command, words: &[OsString]) -> Named<'a> {
     while let Some(word) = words.get(position).and_then(|word| word.to_str()) {
         position += 1;
         if let Some(inner) = named.command.find_subcommand(word) {
-            named = Named { command: inner, path: join(&named.path, inner.get_name()), end: position };
+            named =
+                Named { command: inner, path: join(&named.path, inner.get_name()), end: position };
         } else if let Some(name) = word.strip_prefix("--").filter(|name| !name.is_empty()) {
             // An option of a group may stand before the verb.
             let takes_value =

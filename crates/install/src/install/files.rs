@@ -4,7 +4,7 @@
 //! written last, so running the command again completes an interrupted installation.
 
 use std::fs::{File, Permissions};
-use std::io::{Read, Write};
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 

@@ -67,7 +67,9 @@ pub fn adopt_settings(file: &Path, record: &SetupRecord) -> Result<Vec<String>> 
         print_escaped(&format!("warning: {difference}."))?;
     }
     if !differences.is_empty() {
-        print_escaped("Only you can change these; see docs/operate/shared-settings.md.")?;
+        print_escaped(
+            "Only you can change these; see docs/operate/configuration.md#settings-that-members-share.",
+        )?;
     }
     Ok(adoption.added)
 }

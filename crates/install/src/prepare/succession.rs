@@ -111,7 +111,7 @@ impl RenewalArguments {
             !is_needed || !self.auto_renew || self.hand_over_ca || renews_already,
             "the kit's CA is from release 0.5.0, and cannot be limited to the machines' names. Add \
              --hand-over-ca to give the nodes its key, or first replace it with --successor; see \
-             docs/operate/renewal.md#turn-renewal-on"
+             docs/operate/certificates.md#turn-renewal-on"
         );
         Ok(())
     }

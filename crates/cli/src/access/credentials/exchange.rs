@@ -18,7 +18,7 @@ pub struct ExchangeArguments {
     #[arg(long, env = "AWS_WEB_IDENTITY_TOKEN_FILE", value_name = "FILE")]
     token_file: PathBuf,
     /// AWS profile with the endpoint and the CAs; default: AWS_PROFILE, else default.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "PROFILE")]
     profile: Option<String>,
 }
 

@@ -4,9 +4,9 @@ use std::fmt;
 
 use anyhow::{Context, Result, ensure};
 use keystead_api::kms::{KeyMetadata, PutKeyPolicyRequest};
-use keystead_aws_client::{Client, error_code, json_string_field, mark_unfinished};
+use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::policy_edit::to_text;
-use keystead_cluster_client::Backend;
+use keystead_cluster_client::{Backend, Kms};
 use keystead_review_api::{GetKeyDetails, KeyPolicy};
 use keystead_terminal::prompt::warn;
 use percent_encoding::percent_decode_str;
@@ -130,9 +130,7 @@ impl Edit {
                     policy: Some(text.clone()),
                     ..Default::default()
                 };
-                let (backend, input) = (Backend::of_client(client), serde_json::to_value(request)?);
-                let answer = backend.kms("PutKeyPolicy", &input, Some(version)).await;
-                answer.map_err(|error| mark_unfinished("PutKeyPolicy", error))?;
+                Backend::of_client(client).if_policy(version).send_change(&request).await?;
             }
             Self::InlinePolicy { identity, name, text } => {
                 let names = identity.kind.names();

@@ -33,7 +33,7 @@ const FURTHER_COLUMNS: [&str; 3] = ["InUseAgeDays", "StoredKeys", "OtherRegions"
 #[derive(Args)]
 pub struct InventoryArguments {
     /// Only keys with key material or a stored key in use that is older than this, such as 365d.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "AGE", value_parser = parse_duration)]
     older_than: Option<Duration>,
     /// Only keys that have existed for this long without a known use, such as 90d.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]

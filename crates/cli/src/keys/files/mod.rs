@@ -39,7 +39,7 @@ pub struct EncryptArguments {
     #[arg(long)]
     sign: bool,
     /// File to write, or - for standard output; default: FILE.encrypted, or standard output.
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "PATH")]
     out: Option<PathBuf>,
     #[command(flatten)]
     common: CommonArguments,
@@ -57,7 +57,7 @@ pub struct DecryptArguments {
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
     context: Vec<(String, String)>,
     /// File to write, or - for standard output; default: FILE without .encrypted, or standard output.
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "PATH")]
     out: Option<PathBuf>,
     #[command(flatten)]
     common: CommonArguments,

@@ -34,7 +34,7 @@ pub(super) fn ensure_name_is_free(name: &MachineName, existing: Option<&Aliases>
         None => Ok(()),
         Some(Aliases { exchange: Some(id), .. }) => bail!(
             "{} already exists, for key {id}; nothing was changed. If you have enrolled this \
-             machine, `keystead tang show {name} --url BASE` prints its command. To give its name \
+             machine, `keystead tang show {name} --url URL` prints its command. To give its name \
              to another machine, run `keystead tang remove {name}`",
             name.exchange_alias()
         ),

@@ -47,7 +47,7 @@ enum TangCommand {
         /// Name of the machine: letters, digits, - and _.
         name: MachineName,
         /// URL at which the machine reaches the gateway when it boots.
-        #[arg(long, value_name = "BASE")]
+        #[arg(long, value_name = "URL")]
         url: BaseUrl,
         #[command(flatten)]
         addresses: Addresses,
@@ -99,7 +99,7 @@ enum TangCommand {
         /// Name of the machine.
         name: MachineName,
         /// Print the command that binds a disk instead, for the gateway at this URL.
-        #[arg(long, value_name = "BASE")]
+        #[arg(long, value_name = "URL")]
         url: Option<BaseUrl>,
         #[command(flatten)]
         output: Output,
