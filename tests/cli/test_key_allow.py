@@ -7,7 +7,7 @@ import random
 import pytest
 from botocore.exceptions import ClientError
 from support.commands import Shell
-from support.node import ACCOUNT, serving
+from support.node import ACCOUNT, OTHER_ACCOUNT, OTHER_REGION, serving
 from support.people import delete_user, iam_of, new_user, unique_name
 from support.policies import allow, deny, policy, statement, text_of
 
@@ -97,7 +97,7 @@ def test_random_changes_say_what_the_users_then_experience(server, shell, key):
             elif verb == "allow":
                 assert named(said["StillDenied"], user) == wanted - can, line
             else:
-                assert named(said["StillAllowed"], user) == wanted & can, line
+                assert named(said["StillAllowed"], user) == can - ({"DescribeKey"} - wanted), line
 
 
 def test_a_user_gets_a_key_whose_policy_leaves_nothing_to_iam(server, shell, kms):
@@ -141,6 +141,33 @@ def test_disallow_names_the_role_through_which_a_user_still_gets_in(server, shel
     assert result(shell, f"disallow {key} --user {user.name}")["StillAllowed"] == []
 
 
+def test_a_lifted_condition_is_a_gain_and_a_remaining_one_is_named(server, shell, key):
+    condition = {"StringEquals": {"kms:EncryptionContext:team": "hr"}}
+    user = new_user(server, allow("kms:Encrypt", key, Condition=condition))
+    line = f"{key} --user {user.name} --action Encrypt"
+    assert named(result(shell, f"allow {line}")["Gains"], user) == {"Encrypt"}
+    said = result(shell, f"disallow {line}")
+    assert named(said["Losses"], user) == {"Encrypt"} and not usable(user.client(), key)
+    assert "team" in "".join(said["StillAllowed"][0]["Conditions"])
+
+
+def test_disallow_names_what_a_client_of_kv_keeps(shell):
+    shell.output("kv", "enrol", "db")
+    said = shell.output("key", "disallow", "alias/kv-mount/db", "--user", "db").decode()
+    assert "ListStoredKeys" in said and "keystead user delete" in said
+
+
+def test_disallow_names_the_replicas_and_the_other_accounts(node, tmp_path):
+    kms, user = node.client(), new_user(node)
+    foreign = statement(Principal={"AWS": OTHER_ACCOUNT}, Action="kms:Decrypt")
+    made = kms.create_key(MultiRegion=True, Policy=text_of(policy(statement(), foreign)))
+    key = made["KeyMetadata"]["KeyId"]
+    kms.replicate_key(KeyId=key, ReplicaRegion=OTHER_REGION)
+    said = result(Shell(node, tmp_path), f"disallow {key} --user {user.name}")
+    assert said["UnchangedRegions"] == [OTHER_REGION]
+    assert OTHER_ACCOUNT in "".join(said["PrincipalsOfOtherAccounts"])
+
+
 def test_concurrent_commands_lose_no_change(server, shell, key):
     users = [new_user(server) for _ in range(6)]
     for verb, expected in ("allow", set(ACTIONS)), ("disallow", set()):
@@ -148,6 +175,16 @@ def test_concurrent_commands_lose_no_change(server, shell, key):
         with concurrent.futures.ThreadPoolExecutor(len(users)) as pool:
             list(pool.map(lambda line: result(shell, line), lines))
         assert [usable(user.client(), key) for user in users] == [expected] * len(users)
+
+
+def test_concurrent_commands_give_no_key_of_user_create_back(server, shell, kms):
+    keys, name = [kms.create_key()["KeyMetadata"]["Arn"] for _ in range(3)], unique_name()
+    options = (word for key in keys for word in ("--key", key))
+    made = json.loads(shell.output("user", "create", name, *options, "--json"))
+    client = server.client(credentials=(made["AccessKeyId"], made["SecretAccessKey"]))
+    with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+        list(pool.map(lambda key: result(shell, f"disallow {key} --user {name}"), keys))
+    assert not any(usable(client, key) for key in keys)
 
 
 def test_a_deleted_user_blocks_nothing_and_leaves_nothing_to_a_namesake(server, shell, key):
@@ -161,6 +198,11 @@ def test_a_deleted_user_blocks_nothing_and_leaves_nothing_to_a_namesake(server, 
 
 def test_an_administrator_of_the_key_alone_is_told_what_is_not_known(server, shell, key):
     owner, user = new_user(server, allow("kms:*", key)), new_user(server)
+    with_path = new_user(server, Path="/team/")
+    result(shell, f"allow {key} --user {with_path.name}")
+    result(shell, f"disallow {key} --user {with_path.name.upper()}", **variables_of(owner))
+    assert not usable(with_path.client(), key)
+    shell.error("key", "disallow", key, "--user", "misspelt", **variables_of(owner))
     for verb, expected in ("allow", set(ACTIONS)), ("disallow", set()):
         said = result(shell, f"{verb} {key} --user {user.name}", **variables_of(owner))
         assert not said["IsComplete"] and usable(user.client(), key) == expected

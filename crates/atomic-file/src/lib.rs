@@ -19,6 +19,7 @@ pub struct Draft {
     /// `None` once the draft has replaced its target.
     path: Option<PathBuf>,
     target: PathBuf,
+    is_in_shared_folder: bool,
 }
 
 impl Draft {
@@ -26,13 +27,13 @@ impl Draft {
     pub fn named(target: &Path, path: PathBuf) -> io::Result<Self> {
         let mut options = File::options();
         let file = options.write(true).create(true).truncate(true).mode(0o600).open(&path)?;
-        Ok(Self { file, path: Some(path), target: target.to_owned() })
+        Ok(Self { file, path: Some(path), target: target.to_owned(), is_in_shared_folder: false })
     }
 
     /// Starts a draft with a new, random name, for a folder that others write too.
     pub fn unique(target: &Path) -> io::Result<Self> {
         let (file, path) = tempfile::NamedTempFile::new_in(folder_of(target))?.keep()?;
-        Ok(Self { file, path: Some(path), target: target.to_owned() })
+        Ok(Self { file, path: Some(path), target: target.to_owned(), is_in_shared_folder: true })
     }
 
     pub fn file(&mut self) -> &mut File {
@@ -64,7 +65,13 @@ impl Draft {
         self.file.sync_all()?;
         self.path.iter().try_for_each(|path| fs::rename(path, &self.target))?;
         self.path = None;
-        sync_folder_of(&self.target)
+        // A user's folder may be unreadable, or on a file system that cannot sync folders.
+        sync_folder_of(&self.target).or_else(|error| match error.kind() {
+            ErrorKind::PermissionDenied | ErrorKind::InvalidInput if self.is_in_shared_folder => {
+                Ok(())
+            }
+            _ => Err(error),
+        })
     }
 }
 
@@ -77,15 +84,9 @@ impl Drop for Draft {
     }
 }
 
-/// Makes the name of a file durable. As in PostgreSQL, it is no error if the folder cannot be
-/// opened for reading, or if its file system cannot sync folders.
+/// Makes the name of a file durable.
 pub fn sync_folder_of(path: &Path) -> io::Result<()> {
-    let synced = match File::open(folder_of(path)) {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Ok(()),
-        opened => opened?.sync_all(),
-    };
-    synced
-        .or_else(|error| if error.kind() == ErrorKind::InvalidInput { Ok(()) } else { Err(error) })
+    File::open(folder_of(path))?.sync_all()
 }
 
 fn folder_of(path: &Path) -> &Path {
@@ -118,7 +119,7 @@ mod tests {
         let path = folder.path().join("file");
         let mode = || path.metadata().unwrap().mode() & 0o777;
         fs::write(path.with_added_extension("draft"), "left by a crash").unwrap();
-        replace(&folder.path().join("file"), b"old").unwrap();
+        replace(&path, b"old").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"old");
         replace(&path, b"old").unwrap();
         assert_eq!(mode(), 0o600);

@@ -175,7 +175,13 @@ fn a_mistake_gets_the_command_that_was_meant() {
         ("key show alias/a", "key describe alias/a"),
         ("key delete alias/a", "key schedule-deletion alias/a"),
         ("key --region r grant alias/a --user ann", "key --region r allow alias/a --user ann"),
-        ("user add 'ann lee'", "user create 'ann lee'"),
+        ("key add --description 'a b'", "key create --description 'a b'"),
+        ("kms describe-key --key-id alias/a", "key describe alias/a"),
+        ("--profile p key list", "key list --profile p"),
+        ("version", "--version"),
+        // A suggestion repeats no argument that it has not understood.
+        ("operator unseal SHARE", "unseal"),
+        ("user add ann --password PASSWORD", "user create"),
         ("create user ann", "user create ann"),
         ("sign alias/a file", "key sign alias/a file"),
         ("whocan", "access who-can"),
@@ -197,6 +203,20 @@ fn a_mistake_gets_the_command_that_was_meant() {
             format!("\nYou probably mean:\n  keystead {meant}\n"),
             "{typed}"
         );
+    }
+}
+
+#[test]
+fn no_command_for_another_subject_is_suggested() {
+    for typed in
+        ["user remove-key bob", "account delete 1", "user disable bob", "seal off", "key export a"]
+    {
+        let Err(mistake) =
+            command_line::parse(&Arguments::command, split(&format!("keystead {typed}")))
+        else {
+            panic!("{typed} is no mistake");
+        };
+        assert!(!mistake.advice.contains("You probably mean"), "{typed}: {}", mistake.advice);
     }
 }
 

@@ -124,7 +124,7 @@ impl Cause {
             ),
             Self::Revoked => (
                 "Your access was revoked",
-                "An administrator of the Keystead account can undo that with `keystead credentials exchange \
+                "An administrator of the Keystead account can undo that with `keystead credentials \
                  readmit`.",
             ),
             Self::SignedInTooEarly => (

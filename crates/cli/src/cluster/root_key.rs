@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use clap::Subcommand;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line};
+use keystead_terminal::output::{self, OutputFormat, ResultInParts, print_json_result, print_line};
 use keystead_terminal::prompt::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
 use keystead_types::UnixMillis;
 use serde_json::json;
@@ -104,7 +104,8 @@ async fn rotate(
     if !removed.is_empty() {
         eprint_line(&format!("The rotation removes these seals: {}.", removed.join(", ")));
     }
-    let result = json!({
+    let mut result = ResultInParts::default();
+    let facts = json!({
         "Seals": next.seals,
         "RemovedSeals": removed,
         "Members": next.members,
@@ -112,8 +113,9 @@ async fn rotate(
     });
     if !holders.is_empty() {
         wait_for_holders(&mut client, region, &next.shares).await?;
-    } else if !next.shares.is_empty() {
-        print_shares(&next.shares, &result)?;
+        result.add_json(&facts)?;
+    } else {
+        print_shares(&mut result, &next.shares, &facts)?;
     }
     let members = next.members.join(", ");
     eprint_line(&format!(
@@ -142,6 +144,5 @@ async fn rotate(
         eprint_line(KIT_REMINDER);
     }
     print_line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))?;
-    // A result with shares was printed before the rotation.
-    if next.shares.is_empty() { print_json_result(&result) } else { Ok(()) }
+    result.finish()
 }

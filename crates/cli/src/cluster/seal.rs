@@ -13,7 +13,7 @@ use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_crypto::seal::shares::Share;
 use keystead_install::SecretArguments;
-use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
+use keystead_terminal::output::{self, OutputFormat, ResultInParts, print_json_result, print_line};
 use keystead_terminal::prompt::{
     ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line, warn,
 };
@@ -129,7 +129,9 @@ pub struct UnsealArguments {
 pub async fn run(command: SealCommand) -> Result<()> {
     match command {
         SealCommand::Status(arguments) => status(arguments).await,
-        SealCommand::Add { region, new_seal: new, holders } => add(&region, new, holders).await,
+        SealCommand::Add { region, new_seal: new, holders } => {
+            add(&region, new, holders).await?.finish()
+        }
         SealCommand::Collect(region) => share_handover::collect(&region).await,
         SealCommand::Remove { region, seals } => {
             remove(&region, seals.clone()).await?;
@@ -137,7 +139,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         }
         SealCommand::Rotate { region, seal, new_seal: new, holders, yes } => {
             // The new seal is added first, so a failure leaves one seal too many, never too few.
-            add(&region, new, holders).await?;
+            let result = add(&region, new, holders).await?;
             let asked = !yes && is_interactive();
             if asked && !ask_yes_no(&format!("Remove {seal}?"))? {
                 bail!("nothing was removed: both seals open the root key");
@@ -145,7 +147,8 @@ pub async fn run(command: SealCommand) -> Result<()> {
             let advice = format!(
                 "the new seal is added, so do not repeat `seal rotate`. What is left is `keystead seal remove {seal}`, which has failed"
             );
-            remove(&region, vec![seal]).await.context(advice)
+            remove(&region, vec![seal]).await.context(advice)?;
+            result.finish()
         }
     }
 }
@@ -252,11 +255,12 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
     Ok(())
 }
 
+/// The caller finishes the result.
 async fn add(
     region: &RegionArguments,
     new: NewSealArguments,
     holders: HolderArguments,
-) -> Result<()> {
+) -> Result<ResultInParts> {
     let (has_holders, holders) = (!holders.holders.is_empty(), holders.holders);
     ensure!(!has_holders || new.shares.is_some(), "--holders needs --shares");
     let needed = new.shares.map_or(0, |(needed, _)| needed);
@@ -266,12 +270,13 @@ async fn add(
     let mut client = region.connect_to_one_node().await?;
     let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
-    let result = json!({ "Seal": made.seal, "Shares": made.shares });
+    let mut result = ResultInParts::default();
+    let members = json!({ "Seal": made.seal, "Shares": made.shares });
     if !made.waits {
         print_line(&message)?;
-        print_shares(&made.shares, &result)?;
+        print_shares(&mut result, &made.shares, &members)?;
         warn(&made.warnings);
-        return Ok(());
+        return Ok(result);
     }
     let mut confirmation = proto::ConfirmSealRequest {
         region: region.region_name(),
@@ -283,16 +288,17 @@ async fn add(
         let confirmed = client.root_of_trust().confirm_seal(confirmation).await.into_message()?;
         warn(&confirmed.warnings);
         print_line(&message)?;
-        return print_json_result(&result);
+        result.add_json(&members)?;
+        return Ok(result);
     }
     if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
         print_line(&message)?;
-        print_shares(&made.shares, &result)?;
+        print_shares(&mut result, &made.shares, &members)?;
         warn(&client.root_of_trust().confirm_seal(confirmation).await.into_message()?.warnings);
-        return Ok(());
+        return Ok(result);
     }
-    print_shares(&made.shares, &result)?;
+    print_shares(&mut result, &made.shares, &members)?;
     eprint_line(&format!("Enter {needed} of them to activate the seal."));
     loop {
         confirmation.shares = prompt_for_shares(needed, &made.shares)?;
@@ -300,7 +306,7 @@ async fn add(
             Ok(confirmed) => {
                 print_line(&message)?;
                 warn(&confirmed.warnings);
-                return Ok(());
+                return Ok(result);
             }
             Err(AdminClientError::Refused(why)) => eprint_line(&why),
             Err(error) => return Err(error.into()),
@@ -386,11 +392,11 @@ fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     Ok(entered.into_values().collect())
 }
 
-/// Prints the new shares, if there are any. After `--json`, prints `result`, which must have them.
-pub fn print_shares(shares: &[String], result: &Value) -> Result<()> {
+/// Prints the new shares, if there are any. After `--json`, prints `members`, which must have them.
+pub fn print_shares(result: &mut ResultInParts, shares: &[String], members: &Value) -> Result<()> {
     match format_shares(shares) {
-        Some(text) => print_result(&text, result),
-        None => print_json_result(result),
+        Some(text) => result.add(&text, members),
+        None => result.add_json(members),
     }
 }
 

@@ -39,17 +39,23 @@ pub fn write_man_pages(
     // Man pages must be readable by all users.
     rustix::process::umask(Mode::WGRP | Mode::WOTH);
     std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(program, folder))
-        .and_then(|()| write_pointers(folder))
+        .and_then(|()| clap_mangen::generate_to(program.clone(), folder))
+        .and_then(|()| write_pointers(folder, &program))
         .with_context(|| format!("write man pages to {}", folder.display()))
 }
 
 /// Lets `man` find a command by its earlier name.
-fn write_pointers(folder: &Path) -> std::io::Result<()> {
-    let file = |path: &str| format!("keystead-{}.1", path.replace(' ', "-"));
-    let mut renamed =
-        MOVED.iter().filter(|(earlier, present)| !present.starts_with(&format!("{earlier} ")));
-    renamed.try_for_each(|(earlier, present)| {
-        std::fs::copy(folder.join(file(present)), folder.join(file(earlier))).map(drop)
-    })
+fn write_pointers(folder: &Path, program: &Command) -> std::io::Result<()> {
+    let file = |path: &str| folder.join(format!("keystead-{}.1", path.replace(' ', "-")));
+    for (earlier, present) in
+        MOVED.iter().filter(|(earlier, _)| program.find_subcommand(earlier).is_none())
+    {
+        std::fs::copy(file(present), file(earlier))?;
+        for inner in program.find_subcommand(present).into_iter().flat_map(Command::get_subcommands)
+        {
+            let name = inner.get_name();
+            std::fs::copy(file(&format!("{present} {name}")), file(&format!("{earlier} {name}")))?;
+        }
+    }
+    Ok(())
 }

@@ -48,11 +48,12 @@ pub(super) fn explain(program: &Command, words: &[OsString], mut error: clap::Er
     let words =
         Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
     let meant = match error.kind() {
-        ErrorKind::InvalidSubcommand => other_commands(program, &error, &words),
-        ErrorKind::UnknownArgument | ErrorKind::InvalidValue => Vec::from_iter(
-            corrections(&error, &named, &words).into_iter().find(|line| parses(program, line)),
-        ),
-        _ => Vec::new(),
+        ErrorKind::InvalidSubcommand if words == ["version"] => vec![vec!["--version".to_owned()]],
+        ErrorKind::InvalidSubcommand => other_commands(program, &error, &words)
+            .into_iter()
+            .map(|line| usable(program, line))
+            .collect(),
+        _ => Vec::from_iter(corrected(program, &error, &words)),
     };
     let mut advice = String::from_iter(meant.iter().map(|line| format!("\n  {}", to_text(line))));
     if advice.is_empty() {
@@ -73,9 +74,45 @@ fn to_text(line: &[String]) -> String {
     format!("keystead {}", for_shell(&Vec::from_iter(line.iter().map(String::as_str))))
 }
 
-fn parses(program: &Command, line: &[String]) -> bool {
-    let words = ["keystead"].into_iter().chain(line.iter().map(String::as_str));
-    program.clone().try_get_matches_from(words).is_ok()
+fn with_program(line: &[String]) -> Vec<OsString> {
+    ["keystead"].into_iter().chain(line.iter().map(String::as_str)).map(OsString::from).collect()
+}
+
+fn error_of(program: &Command, line: &[String]) -> Option<clap::Error> {
+    program.clone().try_get_matches_from(with_program(line)).err()
+}
+
+/// Returns a line that parses, or else only the command's name: a refused argument may be a secret.
+fn usable(program: &Command, line: Vec<String>) -> Vec<String> {
+    let whole = match error_of(program, &line) {
+        Some(error) => corrected(program, &error, &line),
+        None => Some(line.clone()).filter(|line| !has_secret(line)),
+    };
+    whole.unwrap_or_else(|| {
+        tree::find(program, &with_program(&line)).path.split(' ').map(str::to_owned).collect()
+    })
+}
+
+/// Returns the line with one wrong option or value replaced, if it then parses.
+fn corrected(program: &Command, error: &clap::Error, words: &[String]) -> Option<Vec<String>> {
+    let named = tree::find(program, &with_program(words));
+    let mut lines = match error.kind() {
+        ErrorKind::UnknownArgument | ErrorKind::InvalidValue => corrections(error, &named, words),
+        _ => return None,
+    };
+    if named.path.is_empty() {
+        // Options may stand before the command, as `aws` allows.
+        let start = words.iter().position(|word| program.find_subcommand(word).is_some())?;
+        lines = vec![[&words[start..], &words[..start]].concat()];
+    }
+    let line = lines.into_iter().find(|line| error_of(program, line).is_none());
+    line.filter(|line| !has_secret(line))
+}
+
+/// `dev --account` can have a secret access key.
+fn has_secret(line: &[String]) -> bool {
+    line.first().is_some_and(|first| first == "dev")
+        && line.iter().any(|word| word.split(':').count() > 2)
 }
 
 /// Leaves the options of a group in their place, if they stand before the verb that clap has refused.
@@ -102,8 +139,8 @@ fn similar_commands(program: &Command, words: &[String], least: usize) -> Vec<Ve
     let mut scored = Vec::new();
     for (spelling, path) in present.chain(earlier) {
         for count in least..=names {
-            // The first word may be a group that the command does not belong to.
-            let without_group = || similarity(&words[1..count], &spelling).map(|score| score - 6);
+            // A command of one word may follow a group. With any other, the group would be another subject.
+            let without_group = || (words[1..count] == [path.as_str()]).then_some(4);
             if let Some(score) = similarity(&words[..count], &spelling).or_else(without_group) {
                 let line = path.split(' ').map(str::to_owned).chain(words[count..].iter().cloned());
                 scored.push((score, Vec::from_iter(line)));
@@ -158,7 +195,7 @@ fn resemblance(typed: &str, name: &str) -> i32 {
     } else {
         match strsim::osa_distance(typed, name) {
             1 if allowed_slips > 0 => 7,
-            2 if allowed_slips > 1 => 5,
+            2 if allowed_slips > 1 && typed.chars().next() == name.chars().next() => 5,
             _ if typed.len() > 2 && name.starts_with(typed) => 5,
             _ => 0,
         }
@@ -182,7 +219,7 @@ fn corrections(error: &clap::Error, named: &tree::Named<'_>, words: &[String]) -
     let synonyms =
         OPTION_SYNONYMS.iter().filter(|(theirs, _)| *theirs == refused).flat_map(|(_, ours)| *ours);
     let mut replacements = Vec::from_iter(synonyms.map(|name| renamed(name)));
-    if ["--key", "--key-id", "--name", "--user", "--file"].contains(&refused) {
+    if ["--key", "--key-id", "--name", "--user", "--user-name", "--file"].contains(&refused) {
         // The value may belong there without an option.
         replacements.push(Vec::from_iter(word.split_once('=').map(|(_, value)| value.to_owned())));
     }

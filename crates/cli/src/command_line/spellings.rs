@@ -5,6 +5,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use clap::Command;
 use keystead_types::KeyId;
@@ -49,6 +50,12 @@ pub(super) fn add_aliases(command: Command) -> Command {
 
 /// Returns the command line in the present spelling.
 pub(super) fn to_current(program: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    // `seal help now` is `help seal now`.
+    let is_group =
+        |name: &OsString| program.find_subcommand(name).is_some_and(Command::has_subcommands);
+    if matches!(&words[..], [_, group, second, _, ..] if second == "help" && is_group(group)) {
+        words.swap(1, 2);
+    }
     let is_help = words.get(1).is_some_and(|first| first == "help");
     let given = words.clone();
     move_command(&mut words, 1 + usize::from(is_help), is_help);
@@ -94,7 +101,8 @@ fn rename_operator_key(words: &mut [OsString]) {
     let word = words[position].to_string_lossy();
     let next = words.get(position + 1).map(|next| next.to_string_lossy()).unwrap_or_default();
     let value = word.strip_prefix("--key=").unwrap_or(&next);
-    let is_file = has("--address") && (has("--cert") || !is_key_name(value));
+    let is_file =
+        has("--address") && (has("--cert") || !is_key_name(value) || Path::new(value).is_file());
     if !has("--tls-key") && (has("--key-id") || is_file) {
         let mut renamed = OsString::from("--tls-key");
         renamed.push(OsStr::from_bytes(&words[position].as_bytes()["--key".len()..]));

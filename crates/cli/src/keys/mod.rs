@@ -84,6 +84,8 @@ enum KeyCommand {
     /// Let a user, a group or a role use a key; shows who gains.
     Allow(KeyUseArguments),
     /// Take the use of a key back; shows who loses, and what still allows it.
+    ///
+    /// The command also succeeds if another policy still allows the use. A script finds those in StillAllowed.
     Disallow(KeyUseArguments),
     /// Print the key policy of a key.
     GetPolicy(KeyName),

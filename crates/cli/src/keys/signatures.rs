@@ -67,7 +67,9 @@ pub(super) async fn sign(client: &Client, json: bool, arguments: SignArguments) 
         return print_reply(json, &answer, &STANDARD.encode(answer.signature()));
     };
     out.writer()?.write_all(answer.signature()).context("write the signature")?;
-    out.finish()
+    out.finish()?;
+    let is_in_file = named(arguments.out.as_deref()).is_some();
+    if json && is_in_file { print_reply(true, &answer, "") } else { Ok(()) }
 }
 
 pub(super) async fn verify(client: &Client, json: bool, arguments: VerifyArguments) -> Result<()> {

@@ -161,7 +161,7 @@ impl Call<'_> {
                  trail, which begins with AIDA.",
             ),
             Reason::AccessKeyNotFound => not_found(
-                "There is no such access key, and nothing that it has made. `keystead credentials exchange \
+                "There is no such access key, and nothing that it has made. `keystead credentials \
                  list` shows the ids.",
             ),
             Reason::RevocationLimit => Error::new(ErrorCode::LimitExceededException, reason.to_string()),

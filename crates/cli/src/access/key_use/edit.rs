@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use keystead_api::kms::{KeyMetadata, PutKeyPolicyRequest};
 use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::policy_edit::to_text;
@@ -18,6 +18,8 @@ use super::statements::{Change, statements};
 use crate::access::listing::ACCESS_DENIED;
 use crate::access::setup::POLICY_NAME;
 
+/// A larger key policy is written without line breaks.
+const MAX_KEY_POLICY_BYTES: usize = 32 * 1024;
 /// The inline policy of `--list-keys`.
 const LISTING_POLICY: &str = "list-keys";
 
@@ -32,62 +34,71 @@ pub(super) enum Edit {
     InlinePolicy { identity: Identity, name: String, text: Option<String> },
 }
 
-pub(super) async fn of_key_policy(
-    client: &Client,
+/// Returns nothing if the caller may not read the policy, or if the key is of another account.
+pub(super) async fn read_key_policy(backend: &Backend, key_arn: &str) -> Result<Option<KeyPolicy>> {
+    let found = backend.review(&GetKeyDetails { key_id: key_arn.into() }).await?;
+    Ok(found.key.and_then(|key| key.policy))
+}
+
+pub(super) fn of_key_policy(
     key_arn: &str,
+    present: Option<KeyPolicy>,
     identity: &Identity,
     change: &Change,
 ) -> Result<Option<Edit>> {
+    const UNREADABLE: &str =
+        "the key policy can only be read for a key of your own account, and with kms:GetKeyPolicy";
     let Some(principal) = identity.in_key_policy() else { return Ok(None) };
-    let found =
-        Backend::of_client(client).review(&GetKeyDetails { key_id: key_arn.into() }).await?;
-    let KeyPolicy { text, version } = found.key.and_then(|key| key.policy).context(
-        "you cannot read the key policy: that needs a key of your account and Region, and kms:GetKeyPolicy",
-    )?;
-    let policy = change.of_key_policy(&text, principal)?;
-    Ok(policy.map(|policy| Edit::KeyPolicy {
-        key_arn: key_arn.to_owned(),
-        version,
-        text: to_text(&policy),
+    let Some(KeyPolicy { text, version }) = present else {
+        ensure!(change.direction == Direction::Disallow, "nothing was changed: {UNREADABLE}");
+        warn([format!("{UNREADABLE}; it stays as it is, and may still allow the use")]);
+        return Ok(None);
+    };
+    Ok(change.of_key_policy(&text, principal)?.map(|policy| {
+        let text = Some(to_text(&policy)).filter(|text| text.len() <= MAX_KEY_POLICY_BYTES);
+        Edit::KeyPolicy {
+            key_arn: key_arn.to_owned(),
+            version,
+            text: text.unwrap_or_else(|| policy.to_string()),
+        }
     }))
 }
 
-/// A group has a policy for each key. `user create --key` and `app create` write one for all keys.
+/// A group has a policy for each key, and so has a role of `provider connect`. `user create --key` and
+/// `app create` write one for all keys.
 pub(super) async fn of_inline_policies(
     client: &Client,
     key: &KeyMetadata,
     identity: &Identity,
     change: &Change,
-) -> Result<Option<Edit>> {
+) -> Result<Vec<Edit>> {
+    let of_key = format!("use-key-{}", key.key_id());
     let name = match (identity.kind, change.direction) {
-        (Kind::Group, _) => format!("use-key-{}", key.key_id()),
+        (Kind::Group, _) | (Kind::Role, Direction::Disallow) => of_key,
         (Kind::User, Direction::Disallow) => POLICY_NAME.to_owned(),
-        _ => return Ok(None),
+        (Kind::User | Kind::Role, Direction::Allow) => return Ok(Vec::new()),
     };
     let present = match read_inline(client, identity, &name).await {
-        Err(error) if identity.kind == Kind::User && error_code(&error) == Some(ACCESS_DENIED) => {
+        Err(error) if identity.kind != Kind::Group && error_code(&error) == Some(ACCESS_DENIED) => {
             warn([format!(
-                "the user's own policy {name} may allow the key too, and stays as it is: {error}"
+                "the policy {name} of {} may still allow the use, and stays as it is: {error}",
+                identity.name
             )]);
-            return Ok(None);
+            return Ok(Vec::new());
         }
         present => present?,
     };
-    Ok(change.of_inline_policy(present.as_deref(), key.arn())?.map(|mut policy| {
+    Ok(Vec::from_iter(change.of_inline_policy(present.as_deref(), key.arn())?.map(|mut policy| {
         let text = (!statements(&mut policy).is_empty()).then(|| policy.to_string());
         Edit::InlinePolicy { identity: identity.clone(), name, text }
-    }))
+    })))
 }
 
 pub(super) async fn of_listing(
     client: &Client,
     identity: &Identity,
     direction: Direction,
-    is_wanted: bool,
 ) -> Result<Option<Edit>> {
-    if !is_wanted {
-        return Ok(None);
-    }
     let statement = json!({ "Effect": "Allow", "Action": ["kms:ListKeys", "kms:ListAliases"], "Resource": "*" });
     let ours = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
     let present = read_inline(client, identity, LISTING_POLICY).await?;
@@ -138,7 +149,11 @@ impl Edit {
                     vec![(names.parameter, identity.name.as_str()), ("PolicyName", name)];
                 fields.extend(text.as_deref().map(|text| ("PolicyDocument", text)));
                 let action = if text.is_some() { names.put_policy } else { names.delete_policy };
-                client.change_iam(action, &fields).await?;
+                match client.change_iam(action, &fields).await {
+                    // Another command has deleted the policy meanwhile.
+                    Err(error) if text.is_none() && error_code(&error) == Some("NoSuchEntity") => {}
+                    changed => drop(changed?),
+                }
             }
         }
         Ok(())

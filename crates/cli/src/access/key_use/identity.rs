@@ -4,8 +4,10 @@ use anyhow::{Context, Result};
 use clap::Args;
 use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::IamLists;
+use keystead_terminal::prompt::warn;
 use keystead_types::{GroupName, PARTITION, RoleName, UserName};
 
+use super::Direction;
 use crate::access::listing::ACCESS_DENIED;
 
 #[derive(Args)]
@@ -64,7 +66,12 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub async fn find(client: &Client, arguments: IdentityArguments) -> Result<Self> {
+    pub async fn find(
+        client: &Client,
+        arguments: IdentityArguments,
+        direction: Direction,
+        key_policy: Option<&str>,
+    ) -> Result<Self> {
         let (kind, name, action, member) = match &arguments {
             IdentityArguments { user: Some(name), .. } => {
                 (Kind::User, name.as_str(), "GetUser", "User")
@@ -84,16 +91,29 @@ impl Identity {
             Kind::Group => client.list_iam(action, &fields, member).await,
             _ => client.call_iam(action, &fields).await.map(|answer| vec![answer[member].clone()]),
         };
-        let principals = match found {
+        let principals: Vec<_> = match found {
             Ok(found) => found.iter().map(|one| json_string_field(one, "Arn").to_owned()).collect(),
-            // The administrator of a key may have no permission in IAM. Most ARNs have no path, and
-            // the cluster refuses a key policy that names nobody.
+            // The administrator of a key may have no permission in IAM.
             Err(error) if kind != Kind::Group && error_code(&error) == Some(ACCESS_DENIED) => {
-                let (account, noun) = (client.account().await?, kind.names().noun);
-                vec![format!("arn:{PARTITION}:iam::{account}:{noun}/{name}")]
+                let start = format!(
+                    "arn:{PARTITION}:iam::{}:{}/",
+                    client.account().await?,
+                    kind.names().noun
+                );
+                // Most ARNs have no path, and the cluster refuses a key policy that names nobody.
+                let guessed = (direction == Direction::Allow).then(|| format!("{start}{name}"));
+                let arn = key_policy.and_then(|policy| find_arn(policy, &start, name)).or(guessed);
+                vec![arn.ok_or_else(|| {
+                    error.context(format!(
+                        "nothing was changed: the key policy does not name {name}"
+                    ))
+                })?]
             }
             Err(error) => return Err(error.context("nothing was changed")),
         };
+        if principals.is_empty() {
+            warn([format!("group {name} has no members")]);
+        }
         Ok(Self { kind, name: name.to_owned(), principals })
     }
 
@@ -101,4 +121,11 @@ impl Identity {
     pub fn in_key_policy(&self) -> Option<&str> {
         self.principals.first().filter(|_| self.kind != Kind::Group).map(String::as_str)
     }
+}
+
+/// Finds the ARN with this name in a policy, whatever its path. IAM ignores the case of names.
+fn find_arn(policy: &str, start: &str, name: &str) -> Option<String> {
+    let has_name =
+        |arn: &&str| arn.rsplit('/').next().is_some_and(|last| last.eq_ignore_ascii_case(name));
+    policy.split('"').filter(|text| text.starts_with(start)).find(has_name).map(str::to_owned)
 }

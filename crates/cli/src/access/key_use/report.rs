@@ -1,293 +1,168 @@
-//! Says who gains or loses, by the cluster's own analysis before and after the change.
+//! What `key allow` and `key disallow` print.
 
-use anyhow::{Result, ensure};
-use keystead_aws_client::Client;
+use anyhow::Result;
+use keystead_cluster_client::Backend;
 use keystead_cluster_client::words::Name;
-use keystead_cluster_client::{Backend, pager};
-use keystead_review_api::{ExplainAccess, ListKeyAccess, PrincipalAccess, Right};
-use keystead_terminal::output;
+use keystead_terminal::output::{print_escaped, print_object};
 use keystead_terminal::prompt::warn;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Direction;
-use super::edit::Edit;
-use super::identity::Identity;
-use super::statements::{Actions, Change};
+use super::outcome::{Access, Row};
 
-pub(super) struct Report<'a> {
-    key_arn: &'a str,
-    identity: &'a Identity,
-    change: &'a Change,
-    before: Vec<PrincipalAccess>,
-    after: Vec<PrincipalAccess>,
-    /// The actions that `allow` has not given, with the reasons.
-    still_denied: Vec<Value>,
+#[derive(Default)]
+pub(super) struct Report {
+    key_arn: String,
+    is_plan: bool,
+    pub changed_policies: Vec<String>,
+    /// The other Regions of a multi-Region key. The key has a policy of its own in each.
+    other_regions: Vec<String>,
+    changes: Vec<Row>,
+    still_denied: Vec<Row>,
+    still_allowed: Vec<Row>,
+    escalations: Vec<Row>,
+    foreign_principals: Vec<String>,
     /// Why the cluster has not said who may use the key.
     gap: Option<String>,
 }
 
-impl<'a> Report<'a> {
-    pub async fn begin(
-        client: &Client,
-        key_arn: &'a str,
-        identity: &'a Identity,
-        change: &'a Change,
-    ) -> Self {
-        let (before, gap) = match list_access(client, key_arn).await {
-            Ok(before) => (before, None),
-            Err(error) => (Vec::new(), Some(format!("{error:#}"))),
-        };
-        Self { key_arn, identity, change, before, after: Vec::new(), still_denied: Vec::new(), gap }
+impl Report {
+    pub fn new(key_arn: &str, is_plan: bool, other_regions: Vec<String>) -> Self {
+        Self { key_arn: key_arn.to_owned(), is_plan, other_regions, ..Self::default() }
     }
 
-    /// Asks again after the change. A failure is a gap in the report, because the change is made.
-    pub async fn finish(&mut self, client: &Client) {
-        if self.gap.is_some() {
-            return;
-        }
-        match list_access(client, self.key_arn).await {
-            Ok(after) => self.after = after,
-            Err(error) => return self.gap = Some(format!("{error:#}")),
-        }
-        if self.change.direction == Direction::Disallow {
-            return;
-        }
-        for principal in &self.identity.principals {
-            let lacking = &self.change.actions - &self.actions_of(&self.after, principal);
-            let Some(action) = lacking.first().cloned() else { continue };
-            let question = ExplainAccess {
-                key_id: self.key_arn.into(),
-                principal: principal.clone(),
-                action,
-                context: Vec::new(),
-            };
-            let reason =
-                Backend::of_client(client).review(&question).await.map(|answer| answer.reason).ok();
-            self.still_denied
-                .push(json!({ "Principal": principal, "Actions": lacking, "Reason": reason }));
+    /// A failure of the analysis is only a gap in the report, because the change does not need it.
+    pub fn note_gap<T>(&mut self, analysis: Result<T>) -> Option<T> {
+        analysis.inspect_err(|error| self.gap = Some(format!("{error:#}"))).ok()
+    }
+
+    pub fn add_plan(&mut self, before: &Access<'_>, principals: &[String]) {
+        if !self.changed_policies.is_empty() {
+            self.changes
+                .extend(principals.iter().filter_map(|principal| before.planned(principal)));
         }
     }
 
-    /// Returns those actions of the change that a principal may perform, at least under conditions.
-    fn actions_of(&self, access: &[PrincipalAccess], principal: &str) -> Actions {
-        let rights =
-            access.iter().filter(|row| row.principal == principal).flat_map(|row| &row.rights);
-        rights.flat_map(|right| self.actions_in(right)).collect()
-    }
-
-    fn actions_in(&self, right: &Right) -> Actions {
-        right
-            .actions
-            .iter()
-            .filter(|action| self.change.actions.contains(*action))
-            .cloned()
-            .collect()
-    }
-
-    /// Returns a row for each principal of the identity for which `changed` finds any action.
-    fn changes(&self, changed: impl Fn(&str) -> Actions) -> Vec<Value> {
-        let known = self.identity.principals.iter().filter(|_| self.gap.is_none());
-        let rows = known.map(|principal| (principal, changed(principal)));
-        let row = |(principal, actions): (&String, Actions)| {
-            let own = self.before.iter().chain(&self.after).find(|row| row.principal == *principal);
-            let assumed_by = own.map(|row| row.assumed_by.clone()).unwrap_or_default();
-            json!({ "Principal": principal, "Actions": actions, "AssumedBy": assumed_by })
-        };
-        rows.filter(|(_, actions)| !actions.is_empty()).map(row).collect()
-    }
-
-    /// Returns the ways in which the identity can still use the key: itself, or as a role or a session.
-    fn still_allowed(&self) -> Vec<Value> {
-        let mut ways = Vec::new();
-        for principal in
-            self.identity.principals.iter().filter(|_| self.change.direction == Direction::Disallow)
-        {
-            let is_session = |arn: &str| is_session_of(arn, principal);
-            let reached = self.after.iter().filter(|row| {
-                row.principal == *principal
-                    || row.assumed_by.contains(principal)
-                    || is_session(&row.principal)
-            });
-            for row in reached {
-                let acting_as = (row.principal != *principal).then_some(&row.principal);
-                for right in row.rights.iter().filter(|right| !self.actions_in(right).is_empty()) {
-                    ways.push(json!({
-                        "Principal": principal,
-                        "As": acting_as,
-                        "Actions": self.actions_in(right),
-                        "AllowedBy": right.allowed_by,
-                        "Conditions": right.conditions,
-                    }));
-                }
-            }
+    pub async fn add_gains(
+        &mut self,
+        backend: &Backend,
+        before: &Access<'_>,
+        after: &Access<'_>,
+        principals: &[String],
+    ) {
+        for principal in principals {
+            self.changes.extend(after.beyond(before, principal));
+            self.still_denied.extend(after.still_denied(backend, principal).await);
         }
-        ways
     }
 
-    /// Returns the actions with which the identity can give itself the use of the key again.
-    fn escalations(&self) -> Vec<Value> {
-        let own = self.after.iter().filter(|row| self.identity.principals.contains(&row.principal));
-        let able = own.filter(|row| {
-            self.change.direction == Direction::Disallow && !row.escalations.is_empty()
-        });
-        let actions = |row: &PrincipalAccess| {
-            Vec::from_iter(row.escalations.iter().map(|it| it.action.clone()))
-        };
-        able.map(|row| json!({ "Principal": row.principal, "Actions": actions(row) })).collect()
+    pub fn add_losses(&mut self, before: &Access<'_>, after: &Access<'_>, principals: &[String]) {
+        for principal in principals {
+            self.changes.extend(before.beyond(after, principal));
+            self.still_allowed.extend(after.still_allowed(principal));
+            self.escalations.extend(after.escalations(principal));
+        }
+        self.foreign_principals = after.foreign_principals();
     }
 
-    pub fn print_plan(&self, json: bool, edits: &[&Edit]) -> Result<()> {
-        let is_allow = self.change.direction == Direction::Allow;
-        let changes = self.changes(|principal| match self.actions_of(&self.before, principal) {
-            _ if edits.is_empty() => Actions::new(),
-            present if is_allow => &self.change.actions - &present,
-            present => present,
-        });
-        self.warn_of_gap();
-        if json {
-            return output::print_object(true, &self.to_json(edits, &changes, true));
-        }
-        print_edits("This would change", edits)?;
-        let (verb, unless) = match is_allow {
-            true => ("would gain", ", unless another policy denies it"),
-            false => ("would lose", ", unless another policy allows it"),
-        };
-        changes.iter().try_for_each(|row| print_change(row, verb, unless))
-    }
-
-    pub fn print(&self, json: bool, edits: &[&Edit]) -> Result<()> {
-        let is_allow = self.change.direction == Direction::Allow;
-        let (more, fewer) =
-            if is_allow { (&self.after, &self.before) } else { (&self.before, &self.after) };
-        let changes = self.changes(|principal| {
-            &self.actions_of(more, principal) - &self.actions_of(fewer, principal)
-        });
-        self.warn_of_gap();
-        if json {
-            return output::print_object(true, &self.to_json(edits, &changes, false));
-        }
-        print_edits("Changed", edits)?;
-        if changes.is_empty() && self.gap.is_none() {
-            output::print_line(if is_allow {
-                "Nobody gains an action on the key."
-            } else {
-                "Nobody loses an action on the key."
-            })?;
-        }
-        changes
-            .iter()
-            .try_for_each(|row| print_change(row, if is_allow { "gains" } else { "loses" }, ""))?;
-        for row in &self.still_denied {
-            let reason =
-                row["Reason"].as_str().map(|reason| format!(" {reason}")).unwrap_or_default();
-            output::print_escaped(&format!(
-                "{} is still denied {}.{reason}",
-                text(&row["Principal"]),
-                actions(row)
-            ))?;
-        }
-        for way in self.still_allowed() {
-            let acting_as =
-                way["As"].as_str().map(|other| format!(" as {other}")).unwrap_or_default();
-            let conditions = Some(text(&way["Conditions"]))
-                .filter(|it| !it.is_empty())
-                .map(|it| format!(" ({it})"));
-            output::print_escaped(&format!(
-                "{} may still call {}{acting_as}{}. That is allowed by {}.",
-                text(&way["Principal"]),
-                actions(&way),
-                conditions.unwrap_or_default(),
-                text(&way["AllowedBy"])
-            ))?;
-        }
-        self.escalations().iter().try_for_each(|row| {
-            output::print_escaped(&format!(
-                "{} may be able to get the use back, with {}.",
-                text(&row["Principal"]),
-                text(&row["Actions"])
-            ))
-        })
-    }
-
-    fn warn_of_gap(&self) {
+    pub fn print(&self, json: bool, direction: Direction) -> Result<()> {
         warn(self.gap.iter().map(|gap| {
             format!("it is not known who gains or loses, or what other policies allow: {gap}")
         }));
-    }
-
-    fn to_json(&self, edits: &[&Edit], changes: &[Value], is_plan: bool) -> Value {
-        let effect = if self.change.direction == Direction::Allow { "Gains" } else { "Losses" };
-        let policies = Vec::from_iter(edits.iter().map(ToString::to_string));
+        if !json {
+            return self.sentences(direction).iter().try_for_each(|line| print_escaped(line));
+        }
+        let effect = if direction == Direction::Allow { "Gains" } else { "Losses" };
         let mut result = json!({
             "KeyArn": self.key_arn,
-            "IsPlan": is_plan,
-            "ChangedPolicies": policies,
-            effect: changes,
+            "IsPlan": self.is_plan,
+            "ChangedPolicies": self.changed_policies,
+            effect: self.changes,
+            "UnchangedRegions": self.other_regions,
             "IsComplete": self.gap.is_none(),
         });
-        match self.change.direction {
-            _ if is_plan => {}
+        match direction {
+            _ if self.is_plan => {}
             Direction::Allow => result["StillDenied"] = json!(self.still_denied),
             Direction::Disallow => {
-                result["StillAllowed"] = self.still_allowed().into();
-                result["CanGiveThemselvesAccess"] = self.escalations().into();
+                result["StillAllowed"] = json!(self.still_allowed);
+                result["CanGiveThemselvesAccess"] = json!(self.escalations);
+                result["PrincipalsOfOtherAccounts"] = json!(self.foreign_principals);
             }
         }
-        result
+        print_object(true, &result)
+    }
+
+    fn sentences(&self, direction: Direction) -> Vec<String> {
+        let policies = self.changed_policies.join(" and ");
+        let mut lines = vec![match (policies.is_empty(), self.is_plan) {
+            (true, _) => "No statement that this command can edit needs a change.".to_owned(),
+            (false, true) => format!("This would change {policies}."),
+            (false, false) => format!("Changed {policies}."),
+        }];
+        let verb = if direction == Direction::Allow { "gain" } else { "lose" };
+        if self.changes.is_empty() && self.gap.is_none() {
+            lines.push(format!("Nobody {verb}s an action on the key."));
+        }
+        for row in &self.changes {
+            let (principal, actions) = (&row.principal, actions(row));
+            lines.push(match direction {
+                _ if !self.is_plan => format!("{principal} {verb}s {actions}."),
+                Direction::Allow => format!("{principal} would gain {actions}, unless another policy denies it."),
+                Direction::Disallow => format!(
+                    "{principal} would lose {actions}, unless another policy allows it. It is now allowed by {}.",
+                    joined(&row.allowed_by)
+                ),
+            });
+            if !row.assumed_by.is_empty() {
+                lines.push(format!("  This role is assumed by {}.", joined(&row.assumed_by)));
+            }
+        }
+        lines.extend(self.still_denied.iter().map(|row| {
+            let reason =
+                row.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+            format!("{} is still denied {}{reason}.", row.principal, actions(row))
+        }));
+        lines.extend(self.still_allowed.iter().map(|row| {
+            format!(
+                "{} may still call {}. That is allowed by {}.",
+                row.principal,
+                actions(row),
+                joined(&row.allowed_by)
+            )
+        }));
+        if self
+            .still_allowed
+            .iter()
+            .flat_map(|row| &row.actions)
+            .any(|action| action.contains("StoredKey"))
+        {
+            lines.push("To shut out a client of KMIP or KV, use `keystead kmip remove` or `keystead user delete`.".to_owned());
+        }
+        lines.extend(self.escalations.iter().map(|row| {
+            format!("{} may be able to get the use back, with {}.", row.principal, actions(row))
+        }));
+        if !self.foreign_principals.is_empty() {
+            lines.push(format!(
+                "Other accounts may use the key: {}. Who can assume their roles was not examined.",
+                joined(&self.foreign_principals)
+            ));
+        }
+        lines.extend(self.other_regions.iter().map(|region| {
+            format!("The key in {region} has the same key material and a policy of its own. Repeat the command with --region {region}.")
+        }));
+        lines
     }
 }
 
-async fn list_access(client: &Client, key_arn: &str) -> Result<Vec<PrincipalAccess>> {
-    let backend = &Backend::of_client(client);
-    let rows = pager::all("ListKeyAccess", |marker| async move {
-        let page = backend
-            .review(&ListKeyAccess { key_id: key_arn.into(), marker: marker.unwrap_or_default() })
-            .await?;
-        Ok((page.principals, page.next_principal))
-    })
-    .await?;
-    ensure!(
-        rows.iter().all(|row| !row.lacks_paths),
-        "the time ran out before it was known who may assume the key's roles"
-    );
-    Ok(rows)
+/// Returns a row's actions, with the role and the conditions that they need.
+fn actions(row: &Row) -> String {
+    let mut text = Vec::from_iter(row.actions.iter().map(|action| action.operation())).join(", ");
+    text.extend(row.acting_as.iter().map(|other| format!(" as {other}")));
+    text.extend((!row.conditions.is_empty()).then(|| format!(" ({})", joined(&row.conditions))));
+    text
 }
 
-/// Whether a policy names one session of a role, or a pattern of them.
-fn is_session_of(session: &str, role: &str) -> bool {
-    let (account, name) = (role.split(':').nth(4), role.rsplit('/').next());
-    let of_session =
-        session.split_once(":assumed-role/").and_then(|(_, rest)| rest.split('/').next());
-    role.contains(":role/") && session.split(':').nth(4) == account && of_session == name
-}
-
-fn print_edits(start: &str, edits: &[&Edit]) -> Result<()> {
-    let names = Vec::from_iter(edits.iter().map(ToString::to_string));
-    match names.is_empty() {
-        true => output::print_line(
-            "There is nothing to change in the policies that this command writes.",
-        ),
-        false => output::print_escaped(&format!("{start} {}.", names.join(" and "))),
-    }
-}
-
-fn print_change(row: &Value, verb: &str, unless: &str) -> Result<()> {
-    output::print_escaped(&format!(
-        "{} {verb} {}{unless}.",
-        text(&row["Principal"]),
-        actions(row)
-    ))?;
-    match text(&row["AssumedBy"]) {
-        others if others.is_empty() => Ok(()),
-        others => output::print_escaped(&format!("  This role is assumed by {others}.")),
-    }
-}
-
-fn text(value: &Value) -> String {
-    output::format_cell(value)
-}
-
-fn actions(row: &Value) -> String {
-    let names = row["Actions"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    Vec::from_iter(names.map(Name::operation)).join(", ")
+fn joined<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    Vec::from_iter(texts.into_iter().map(String::as_str)).join(", ")
 }

@@ -42,13 +42,7 @@ impl Change {
         if !self.apply(&mut policy, &is_ours, template, "/Principal/AWS", principal) {
             return Ok(None);
         }
-        // The unique id of a deleted user or role allows nobody anything, and no new policy may have one.
-        for statement in
-            statements(&mut policy).iter_mut().filter(|it| is_ours(it) && it["Effect"] == "Allow")
-        {
-            retain(&mut statement["Principal"]["AWS"], |name| !is_unique_id(name));
-        }
-        statements(&mut policy).retain(|statement| statement["Principal"]["AWS"] != json!([]));
+        statements(&mut policy).retain_mut(remove_deleted_principals);
         Ok(Some(policy))
     }
 
@@ -172,6 +166,19 @@ fn retain(list: &mut Value, keeps: impl Fn(&str) -> bool) {
     if !texts(list).into_iter().all(&keeps) {
         *list = texts(list).into_iter().filter(|text| keeps(text)).collect();
     }
+}
+
+/// The unique id of a deleted user or role stands for nobody, and no new policy may have one. Returns
+/// whether the statement still applies to anybody.
+fn remove_deleted_principals(statement: &mut Value) -> bool {
+    let Some(principal) = statement.get_mut("Principal").and_then(Value::as_object_mut) else {
+        return true;
+    };
+    if let Some(names) = principal.get_mut("AWS") {
+        retain(names, |name| !is_unique_id(name));
+    }
+    principal.retain(|_, names| *names != json!([]));
+    !principal.is_empty()
 }
 
 fn is_unique_id(principal: &str) -> bool {

@@ -72,8 +72,11 @@ fn a_statement_that_somebody_has_changed_is_neither_joined_nor_left() {
 
 #[test]
 fn a_deleted_user_leaves_the_policy_with_the_next_change() {
-    let start = policy(&[key_users(&["AIDAAAAAAAAAAAAAAAAAA"], &["kms:Encrypt"])]);
-    let expected = policy(&[key_users(&[ANN], &["kms:Decrypt"])]);
+    let administrators = |names: Value| json!({ "Effect": "Allow", "Principal": { "AWS": names }, "Action": "kms:*", "Resource": "*" });
+    let deleted = "AIDAAAAAAAAAAAAAAAAAA";
+    let start =
+        policy(&[administrators(json!([deleted, BOB])), key_users(&[deleted], &["kms:Encrypt"])]);
+    let expected = policy(&[administrators(json!([BOB])), key_users(&[ANN], &["kms:Decrypt"])]);
     assert_eq!(edited(&start, Allow, ANN, &["Decrypt"]), Some(expected));
 }
 
