@@ -172,7 +172,8 @@ def circles(crate: Crate, topics: set[str]) -> Iterator[tuple[Path, list[Path]]]
     """The modules that use each other in a circle, with the folder in which they stand.
 
     What a folder holds counts as one with it, seen from outside. Its own file (`mod.rs`) and what
-    is in it may use each other. The modules in a folder of `topics` count as if they stood beside it.
+    is in it may use each other. The modules in a folder of `topics` count as if they stood
+    beside it.
     """
 
     def lifted(path: Path) -> Path:

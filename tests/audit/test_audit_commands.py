@@ -231,7 +231,7 @@ class TestFormats:
         assert len(rows[0]) == 10
         assert csv_rows(output(audit(server, *export, "--without-context"))) == rows
         done = audit(server, "export", "--without-context")
-        assert (done.returncode, done.stdout) == (1, "") and "--format csv" in done.stderr
+        assert (done.returncode, done.stdout) == (1, "") and "--output csv" in done.stderr
 
     def test_no_match_is_no_error(self, server):
         nothing = ["--principal", "nobody"]

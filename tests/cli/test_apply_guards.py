@@ -1,4 +1,4 @@
-"""`keystead access apply`: what it refuses, so that half a file does no harm, and what it warns of."""
+"""`keystead access apply`: what it refuses, so that half a file does no harm, and its warnings."""
 
 from support.declaring import OWN, Terminal, listing
 from support.people import delete_user

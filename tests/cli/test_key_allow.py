@@ -136,7 +136,8 @@ def test_disallow_names_the_role_through_which_a_user_still_gets_in(server, shel
     [gain] = result(shell, f"allow {key} --role {role}")["Gains"]
     assert user.arn in gain["AssumedBy"]
     said = shell.output("key", "disallow", key, "--user", user.name).decode()
-    assert f"{user.arn} may still call " in said and f" as arn:aws:iam::{ACCOUNT}:role/{role}" in said
+    assert f"{user.arn} may still call " in said
+    assert f" as arn:aws:iam::{ACCOUNT}:role/{role}" in said
     result(shell, f"disallow {key} --role {role}")
     assert result(shell, f"disallow {key} --user {user.name}")["StillAllowed"] == []
 

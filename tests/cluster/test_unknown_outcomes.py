@@ -19,7 +19,7 @@ def test_commands_say_how_to_get_a_key_that_was_not_shown(tmp_path):
         commands = {
             "account-root 555555555555": ("apply", "--yes", "--file", declared),
             "account-root 666666666666": ("account", "create", "666666666666"),
-            "service new-key sqs.amazonaws.com": ("service", "add", "sqs.amazonaws.com"),
+            "service create-key sqs.amazonaws.com": ("service", "add", "sqs.amazonaws.com"),
             "service delete-key": ("service", "new-key", SERVICE),
             # This command shows no key, so it has no advice.
             "": ("cluster", "rotate-authority"),

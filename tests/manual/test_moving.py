@@ -132,7 +132,8 @@ def test_from_transit(node, text):
         bao write -field=ciphertext transit/encrypt/orders plaintext=$text >order.old
     """)
     node.run(*text(PAGE, "Move transit keys"))
-    here = "BAO_ADDR=$AWS_ENDPOINT_URL_KMS BAO_CACERT=ca.pem BAO_TOKEN=$(keystead credentials token)"
+    here = "BAO_ADDR=$AWS_ENDPOINT_URL_KMS BAO_CACERT=ca.pem"
+    here += " BAO_TOKEN=$(keystead credentials token)"
     decrypt = "bao write -field=plaintext transit/decrypt/orders ciphertext=@order.old"
     assert node.run(f"{here} {decrypt} | base64 --decode") == "hello"
     [retire] = text(PAGE, "Retire old versions")

@@ -16,7 +16,8 @@ def bao(site):
 
 @pytest.fixture
 def transit(site):
-    return Vault(site.endpoint, site.run("keystead credentials token --lasting").strip(), site.cluster.bundle)
+    token = site.run("keystead credentials token --lasting").strip()
+    return Vault(site.endpoint, token, site.cluster.bundle)
 
 
 def issue(site):

@@ -73,7 +73,8 @@ class Years:
 
     def full_data_disk(self, host: str) -> None:
         self.site.fill(host, DATA)
-        eventually(lambda: "true" in self.site.run(host, "keystead node status | grep '^Disk full'"))
+        question = "keystead node status | grep '^Disk full'"
+        eventually(lambda: "true" in self.site.run(host, question))
         self.work_without(host)
         self.judge.check_service()
         self.operator.attend("DiskFull")

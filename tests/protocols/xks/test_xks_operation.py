@@ -1,4 +1,4 @@
-"""What AWS's specification recommends for a proxy, in `keystead xks serve`: logs, checks and limits."""
+"""What AWS recommends for a proxy, in `keystead xks serve`: logs, checks and limits."""
 
 import json
 import signal

@@ -25,7 +25,8 @@ def of_program(program):
         page = subprocess.run([program, "help", "--all", *path], **run).stdout
         return page if path else subprocess.run([program, "--help"], **run).stdout
 
-    paths = [tuple(path.split()) for path in re.findall(r"^  ([a-z][a-z -]*?)  +[A-Z]", listing, re.M)]
+    names = re.findall(r"^  ([a-z][a-z -]*?)  +[A-Z]", listing, re.M)
+    paths = [tuple(name.split()) for name in names]
     paths = {path[:length] for path in paths for length in range(len(path) + 1)}
     spellings = [(path, path) for path in paths]
     for path in paths - {()}:

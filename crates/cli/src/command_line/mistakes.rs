@@ -49,10 +49,7 @@ pub(super) fn explain(program: &Command, words: &[OsString], mut error: clap::Er
         Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
     let meant = match error.kind() {
         ErrorKind::InvalidSubcommand if words == ["version"] => vec![vec!["--version".to_owned()]],
-        ErrorKind::InvalidSubcommand => other_commands(program, &error, &words)
-            .into_iter()
-            .map(|line| usable(program, line))
-            .collect(),
+        ErrorKind::InvalidSubcommand => usable(program, &other_commands(program, &error, &words)),
         _ => Vec::from_iter(corrected(program, &error, &words)),
     };
     let mut advice = String::from_iter(meant.iter().map(|line| format!("\n  {}", to_text(line))));
@@ -82,15 +79,16 @@ fn error_of(program: &Command, line: &[String]) -> Option<clap::Error> {
     program.clone().try_get_matches_from(with_program(line)).err()
 }
 
-/// Returns a line that parses, or else only the command's name: a refused argument may be a secret.
-fn usable(program: &Command, line: Vec<String>) -> Vec<String> {
-    let whole = match error_of(program, &line) {
-        Some(error) => corrected(program, &error, &line),
+/// Returns the lines that parse, or else only their commands' names: a refused argument may be a secret.
+fn usable(program: &Command, lines: &[Vec<String>]) -> Vec<Vec<String>> {
+    let whole = Vec::from_iter(lines.iter().filter_map(|line| match error_of(program, line) {
+        Some(error) => corrected(program, &error, line),
         None => Some(line.clone()).filter(|line| !has_secret(line)),
+    }));
+    let name = |line: &Vec<String>| {
+        tree::find(program, &with_program(line)).path.split(' ').map(str::to_owned).collect()
     };
-    whole.unwrap_or_else(|| {
-        tree::find(program, &with_program(&line)).path.split(' ').map(str::to_owned).collect()
-    })
+    if whole.is_empty() { lines.iter().map(name).collect() } else { whole }
 }
 
 /// Returns the line with one wrong option or value replaced, if it then parses.
