@@ -152,9 +152,9 @@ def test_a_lifted_condition_is_a_gain_and_a_remaining_one_is_named(server, shell
     assert "team" in "".join(said["StillAllowed"][0]["Conditions"])
 
 
-def test_disallow_names_what_a_client_of_kv_keeps(shell):
-    shell.output("kv", "enrol", "db")
-    said = shell.output("key", "disallow", "alias/kv-mount/db", "--user", "db").decode()
+def test_disallow_names_the_stored_keys_that_a_user_keeps(server, shell, key):
+    user = new_user(server, allow("kms:ListStoredKeys", key))
+    said = shell.output("key", "disallow", key, "--user", user.name).decode()
     assert "ListStoredKeys" in said and "keystead user delete" in said
 
 

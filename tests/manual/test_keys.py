@@ -40,7 +40,7 @@ def test_keys(node, text):
     node.run("\n".join(imports))
     node.run("keystead key encrypt $id <material.key | keystead key decrypt | cmp - material.key")
     [(delete, said)] = shown(text("docs/use/keys.md", "Delete a key")[0])
-    key = re.search(r"--key-id (\S+)", delete)[1]
+    key = re.search(r"schedule-deletion (\S+)", delete)[1]
     id = node.environment["id"]
     asked = node.run(delete.replace(key, id), ["y"])
     assert shape(said.partition("[y/N]")[0]) in shape(asked)
@@ -94,7 +94,7 @@ def test_explain(node, text):
     assert shape(node.run(denied[0], status=1)) == shape(denied[1])
     assert shape(node.run(allowed[0])) == shape(allowed[1])
     [(command, said)] = shown(who_can)
-    id = re.search(r"--key-id (\S+)", command)[1]
+    id = re.search(r"--key (\S+)", command)[1]
     # The rows are in the order of their accounts, and a service's account has a random id.
     assert rows(node.run(command.replace(id, node.environment["key"]))) == rows(said)
     [(command, said)] = shown(report)

@@ -100,7 +100,7 @@ pub(super) async fn cancel_deletion(client: &Client, json: bool, key: &KeyName) 
     print_done(
         json,
         key,
-        &format!("{key} will not be deleted. Before you use it, run `keystead key enable {key}`."),
+        &format!("{key} will not be deleted. Before you use it, run `keystead key enable`."),
     )
 }
 

@@ -125,9 +125,12 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     print_section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
     output::print_escaped("")?;
     print_section("Access keys of roots", &access_keys, &root)?;
+    output::print_escaped("")?;
+    let title =
+        if corrected.is_empty() { "Policy statements to review" } else { REINTERPRETED_HEADING };
+    print_section(title, &REINTERPRETED_COLUMNS, &corrected)?;
     // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
     for (title, columns, rows) in [
-        (REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS[..], &corrected),
         (CLAIMS_HEADING, &["RoleArn", "ConditionKey"][..], &claims),
         (CHANGED_CLAIMS_HEADING, &["Policy", "Claim", "Change"][..], &changed_claims),
         (SESSIONS_HEADING, &["Policy", "Element", "Value"][..], &sessions),
