@@ -156,7 +156,8 @@ class TestOperators:
         )
         assert "at most 1000 values and 65536 bytes" in done.stderr
 
-    @pytest.mark.slow
+    # Beside other tests, an unoptimised build exceeds the 30 seconds that the command waits.
+    @pytest.mark.long
     def test_who_can_names_a_limited_number_of_callers(self, own_node):
         kms, iam, count = own_node.client(), own_node.client("iam"), 330
         everybody = {"Effect": "Allow", "Principal": {"AWS": "*"}}
