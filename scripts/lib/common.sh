@@ -10,7 +10,7 @@ CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$ROOT/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
 # The tests run in other folders.
-for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,NAIVE,KMIP_CASES} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
+for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,KMIP_CASES} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
   [ -z "${!name:-}" ] || export "$name=$(realpath -ms "${!name}")"
 done
 unset name

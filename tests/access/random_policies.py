@@ -3,12 +3,9 @@ answers to what is asked under them."""
 
 import datetime
 import json
-import os
-import pathlib
 import subprocess
 
-import pytest
-from support.node import ACCOUNT, OTHER_ACCOUNT, binary
+from support.node import ACCOUNT, OTHER_ACCOUNT, example
 from support.policies import ROOT, policy
 
 LATE, EARLY = "2999-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
@@ -139,12 +136,8 @@ class Naive:
     """The naive evaluator of crates/policy, as a program of its own."""
 
     def __init__(self):
-        beside = pathlib.Path(binary()).parent / "examples" / "naive"
-        path = pathlib.Path(os.environ.get("KEYSTEAD_NAIVE", beside))
-        if not path.is_file():
-            pytest.fail(f"{path} is not there: build the example naive of keystead-policy")
         self.process = subprocess.Popen(
-            [path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [example("naive")], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def answer(self, case):

@@ -58,6 +58,16 @@ def binary():
     return path
 
 
+def example(name):
+    """A built example of the workspace. The program of a package has none beside it."""
+    target = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    paths = [folder / "examples" / name for folder in (binary().parent, target / "debug")]
+    built = [path for path in paths if path.is_file()]
+    if not built:
+        pytest.fail(f"{paths[-1]} is not there: run `cargo build --example {name}`")
+    return built[0]
+
+
 def harness():
     """The program of the checks, which also does things for tests."""
     beside = binary().with_name("keystead-harness")

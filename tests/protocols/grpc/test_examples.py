@@ -8,7 +8,7 @@ import venv
 
 import pytest
 from support.certificates import Authority
-from support.node import ROOT, Server, binary, whole_lines
+from support.node import ROOT, Server, binary, example, whole_lines
 from support.oidc import AUDIENCE, Issuer
 from support.pages import blocks
 from support.policies import allow, policy, statement, text_of
@@ -112,7 +112,7 @@ def test_an_example(shell, tmp_path, language):
 
 def test_the_example_in_rust(shell, server):
     """It is built with the workspace: from an empty folder that would take minutes."""
-    program = binary().parent / "examples/grpc"
+    program = example("grpc")
     nodes = f"https://localhost:{server.port}"
     assert shell(f"KEYSTEAD_NODES={nodes} {program}") == "hello\n"
     # A node that is down: calls go to the other one.
@@ -127,7 +127,7 @@ def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
     role = new_role(server, allow("kms:*"), document=text_of(policy(trust)))
     (shell.folder / "token").write_text(ISSUER.token())
     pod = f"AWS_ROLE_ARN={role['Arn']} AWS_WEB_IDENTITY_TOKEN_FILE=token"
-    program = binary().parent / "examples/grpc"
+    program = example("grpc")
     assert shell(f"{pod} KEYSTEAD_NODES=https://localhost:{server.port} {program}") == "hello\n"
     last = json.loads(whole_lines(server.folder / "audit.json").splitlines()[-1])
     assert last["userIdentity"]["arn"].endswith("/keystead-client")
