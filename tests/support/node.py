@@ -49,10 +49,14 @@ SESSION, MAKING = boto3.session.Session(), threading.Lock()
 LAUNCHED = []
 
 
+def debug_build():
+    """The folder of Cargo's debug build."""
+    return pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug"
+
+
 def binary():
     """The program under test."""
-    target = os.environ.get("CARGO_TARGET_DIR", str(ROOT / "target"))
-    path = pathlib.Path(os.environ.get("KEYSTEAD_BIN", f"{target}/debug/keystead"))
+    path = pathlib.Path(os.environ.get("KEYSTEAD_BIN", debug_build() / "keystead"))
     if not path.is_file():
         pytest.exit(f"{path} is not there: build it, or name another one in KEYSTEAD_BIN", 2)
     return path
@@ -60,8 +64,7 @@ def binary():
 
 def example(name):
     """A built example of the workspace. The program of a package has none beside it."""
-    target = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-    paths = [folder / "examples" / name for folder in (binary().parent, target / "debug")]
+    paths = [folder / "examples" / name for folder in (binary().parent, debug_build())]
     built = [path for path in paths if path.is_file()]
     if not built:
         pytest.fail(f"{paths[-1]} is not there: run `cargo build --example {name}`")
