@@ -19,4 +19,4 @@ configMapGenerator:
 images:
   - name: keystead
     newName: keystead
-    newTag: 0.6.0-dev
+    newTag: 0.7.0-dev

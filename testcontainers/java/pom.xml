@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>keystead</groupId>
   <artifactId>keystead-testcontainers</artifactId>
-  <version>0.6.0-SNAPSHOT</version>
+  <version>0.7.0-SNAPSHOT</version>
   <description>Testcontainers module for Keystead, a key management service with the AWS KMS API</description>
   <licenses>
     <license>

@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 # That of the program under test.
-CLUSTER_VERSION = 13
+CLUSTER_VERSION = 14
 CACHE = pathlib.Path(os.environ.get("KEYSTEAD_CACHE", "~/.cache/keystead")).expanduser()
 
 
@@ -95,8 +95,15 @@ RELEASES = [
         file="keystead-0.5.0.xz",
         sha256="8950cbee45a91d1c8ceb1cc29a5ae5b4c9f2de5bb51f6bb6b5998a6fc8cff916",
     ),
+    Release(
+        version="0.6.0",
+        commit="0d76c38",
+        cluster_version=13,
+        file="keystead-0.6.0.xz",
+        sha256="ec7e2d9a42ebe2eabfba2c9fe78168643ba8ad57526b1474c4be005f216fa564",
+    ),
 ]
-FIRST, SECOND, THIRD, FOURTH, FIFTH = RELEASES[:5]
+FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = RELEASES[:6]
 LAST = RELEASES[-1]
 WITH_SIGNED_TRAIL = RELEASES[2:]
 # These also have Tang, stored tokens, declared mounts and dual control.

@@ -2,8 +2,8 @@
 
 /// The highest cluster version that this build supports. A cluster version defines which commands
 /// and records may be used. Release 0.1.0 supports up to version 8, 0.2.0 up to version 9, 0.3.0 up
-/// to version 10, 0.4.0 up to version 11, and 0.5.0 up to version 12.
-pub const CLUSTER_VERSION: u32 = 13;
+/// to version 10, 0.4.0 up to version 11, 0.5.0 up to version 12, and 0.6.0 up to version 13.
+pub const CLUSTER_VERSION: u32 = 14;
 /// From this cluster version, policy evaluation follows the AWS documentation, including in the
 /// state machine. The version also adds AWS managed policies and federated users. It makes tag keys
 /// case-sensitive on policies and OIDC providers.

@@ -11,7 +11,7 @@
     <dependency>
       <groupId>keystead</groupId>
       <artifactId>keystead-testcontainers</artifactId>
-      <version>0.6.0-SNAPSHOT</version>
+      <version>0.7.0-SNAPSHOT</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -14,7 +14,7 @@ CHART = DEPLOY / "helm/keystead"
 def helm(*arguments, values):
     return subprocess.run(
         [tool("helm"), *arguments, CHART, "--values", "-"],
-        input=json.dumps({"image": {"tag": "0.6.0-dev"}} | values),
+        input=json.dumps({"image": {"tag": "0.7.0-dev"}} | values),
         env=os.environ | {"KUBECONFIG": os.devnull},
         capture_output=True,
         text=True,

@@ -90,7 +90,7 @@ def test_an_upgrade_that_reuses_older_values_can_turn_it_on(tmp_path):
     """Such an upgrade has none of the defaults of `console`."""
     chart = shutil.copytree(CHART, tmp_path / "keystead")
     values = yaml.safe_load((chart / "values.yaml").read_text()) | {"console": LEAST}
-    values["image"]["tag"] = "0.6.0-dev"
+    values["image"]["tag"] = "0.7.0-dev"
     (chart / "values.yaml").write_text(json.dumps(values))
     command = [tool("helm"), "template", "--namespace", "keystead", "keystead", chart]
     objects = filter(None, yaml.safe_load_all(subprocess.check_output(command)))

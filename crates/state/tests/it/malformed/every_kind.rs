@@ -18,7 +18,7 @@ use crate::common::{
 const CASES_PER_COMMAND: u64 = 32;
 const CASES_PER_MESSAGE: u64 = 4;
 /// The cluster version of the last release.
-const RELEASED_VERSION: u32 = 12;
+const RELEASED_VERSION: u32 = 13;
 /// The field numbers of that release's commands.
 const RELEASED_OPERATIONS: &[RangeInclusive<u32>] = &[
     16..=41,
@@ -38,6 +38,9 @@ const RELEASED_OPERATIONS: &[RangeInclusive<u32>] = &[
     200..=205,
     210..=215,
     220..=223,
+    226..=226,
+    232..=233,
+    250..=251,
 ];
 
 /// Returns a state of the newest cluster version, with records that random fields often name.
