@@ -7,6 +7,7 @@
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_audit::Parameters;
+use keystead_background::spawn_blocking;
 use keystead_crypto::fips;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
@@ -56,7 +57,7 @@ pub(crate) async fn authorise(
             tried.map(|(progress, seal)| opened.or(seal.map(|_| progress)))
         })
     };
-    let tried = tokio::task::spawn_blocking(fips::carry(trying)).await;
+    let tried = spawn_blocking(fips::carry(trying)).await;
     match tried.map_err(|_| Status::internal("The secrets were not tried."))? {
         Ok(Some(opened)) => {
             describe_secrets(&opened.seal_id, &opened.share_numbers, None);

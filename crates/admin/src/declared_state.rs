@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::{Stream, stream};
 use keystead_admin_api::proto;
+use keystead_background::spawn_blocking;
 use keystead_iam::declared::{DeclaredState, Plan, PlanRun, StepError};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -17,7 +18,7 @@ pub(crate) async fn plan(
     prune: bool,
 ) -> Result<Plan, Status> {
     let plan = move || Plan::new(&region, &view, &wanted.unwrap_or_default(), prune);
-    let planned = tokio::task::spawn_blocking(plan).await;
+    let planned = spawn_blocking(plan).await;
     let planned = planned.map_err(|_| Status::internal("No plan was found."))?;
     planned.map_err(|problems| Status::invalid_argument(problems.to_string()))
 }

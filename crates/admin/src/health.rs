@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use keystead_admin_api::proto::{HealthRequest, HealthResponse, MembersRequest, MembersResponse};
+use keystead_background::spawn_for_request;
 use tonic::{Request, Response, Status};
 
 use crate::service::AdminService;
@@ -18,7 +19,7 @@ impl AdminService {
         request: Request<HealthRequest>,
     ) -> Result<Response<HealthResponse>, Status> {
         let call = self.call(&request, "Health", "").begin(true).await?;
-        let recording = tokio::spawn(audited::finish(call, Ok(())));
+        let recording = spawn_for_request(audited::finish(call, Ok(())));
         let recording = tokio::time::timeout(RECORD_TIMEOUT, recording);
         let (answer, _) =
             tokio::join!(keystead_server::health::of_cluster(&self.readiness), recording);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_admin_api::proto::{MissingStep, ProductionReport, RecordDrillResponse};
+use keystead_background::spawn_blocking;
 use keystead_lifecycle::seals::{ClearSealFile, PACKAGED_SEAL_FILE, advice_on_unused_seals};
 use keystead_region::region::RegionServer;
 use keystead_server::health::{overdue_drill, too_few_seals};
@@ -73,7 +74,7 @@ async fn too_few_voters(region: &RegionServer) -> Option<String> {
 async fn seal_advice(region: &RegionServer) -> Vec<String> {
     let view = region.view();
     let roots = view.wrapped_root_keys();
-    let search = tokio::task::spawn_blocking(|| ClearSealFile::find(Path::new(PACKAGED_SEAL_FILE)));
+    let search = spawn_blocking(|| ClearSealFile::find(Path::new(PACKAGED_SEAL_FILE)));
     let clear = search.await.unwrap_or_default();
     let clear = clear.filter(|file| roots.iter().any(|root| root.seal_id == file.seal_id));
     let mut advice = Vec::from_iter(clear.as_ref().map(ClearSealFile::advice));

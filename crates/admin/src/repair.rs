@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use keystead_admin_api::proto::RepairResponse;
+use keystead_background::spawn_for_request;
 use keystead_region::operator_call::OperatorCall;
 use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
@@ -32,7 +33,7 @@ pub(crate) fn start(
             serves: !region.node().has_diverged(),
         })
     };
-    let running = tokio::spawn(async move { audited::finish(call, repairing.await).await });
+    let running = spawn_for_request(async move { audited::finish(call, repairing.await).await });
     let answer =
         async { running.await.map_err(|_| Status::internal("the repair was interrupted"))? };
     stream::once(answer).boxed()

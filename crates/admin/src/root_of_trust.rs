@@ -10,6 +10,7 @@ use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_audit::Parameters;
+use keystead_background::spawn_blocking;
 use keystead_crypto::fips;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::cluster::JoinCredential;
@@ -254,8 +255,7 @@ impl AdminService {
             let region = Arc::clone(self.region(&input.region)?);
             let root_epoch = region.keyring().root_epoch();
             // This scans every key, so run it on a blocking thread.
-            let looking =
-                tokio::task::spawn_blocking(move || rewrap::rewrap_progress(&region)).await;
+            let looking = spawn_blocking(move || rewrap::rewrap_progress(&region)).await;
             let found = looking.map_err(|_| Status::internal("The answer was not found."))?;
             let found =
                 found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
@@ -452,8 +452,7 @@ impl AdminService {
             (Some(secret), None) => {
                 // Deriving a key from a passphrase is slow.
                 let offered =
-                    tokio::task::spawn_blocking(fips::carry(move || gate.submit_secret(&secret)))
-                        .await;
+                    spawn_blocking(fips::carry(move || gate.submit_secret(&secret))).await;
                 offered.map_err(|_| Status::internal("The secret was not tried."))?.map(Some)
             }
         };
@@ -463,7 +462,7 @@ impl AdminService {
     /// Tries to unwrap each of these wrapped root keys, to learn which seals this node can open.
     async fn probe_seals(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealStatus>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
-        let looking = tokio::task::spawn_blocking(move || seal_statuses(&roots, &automatic));
+        let looking = spawn_blocking(move || seal_statuses(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use keystead_admin_api::proto::{ReviewRequest, ReviewResponse};
 use keystead_audit::AuditTrail;
+use keystead_background::spawn_blocking;
 use keystead_lifecycle::seals::{FailedAttempts, UnsealGate};
 use keystead_region::region::RegionServer;
 use keystead_review_api::{GetNodeHealth, Operation};
@@ -86,8 +87,7 @@ impl AdminService {
         answer: impl FnOnce(Explainer<'_>) -> Result<T, ExplainError> + Send + 'static,
     ) -> Result<T, Status> {
         let (region, view) = self.region_after_barrier(region).await?;
-        let looking =
-            tokio::task::spawn_blocking(move || answer(Explainer { region: &region, view: &view }));
+        let looking = spawn_blocking(move || answer(Explainer { region: &region, view: &view }));
         let answer = looking.await.map_err(|_| Status::internal("The answer was not found."))?;
         answer.map_err(|error| match error {
             ExplainError::Invalid(text) => Status::invalid_argument(text),

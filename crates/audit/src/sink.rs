@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread;
 use std::time::Duration;
 
+use keystead_background::EssentialTask;
 use parking_lot::Mutex;
 
 /// How long a request waits for a reader of standard error.
@@ -31,12 +31,14 @@ impl LossyStderr {
         // Do not use `io::stderr`: a blocked write would keep its lock from all other threads.
         let mut stderr = File::from(io::stderr().as_fd().try_clone_to_owned()?);
         let ((lines, to_write), (report, written)) = (mpsc::channel::<Vec<u8>>(), mpsc::channel());
-        thread::Builder::new().name("audit-stderr".into()).spawn(move || {
+        let echo = move || {
             for lines in to_write {
+                EssentialTask::AuditEcho.panic_point();
                 let _ = stderr.write_all(&lines);
                 let _ = report.send(());
             }
-        })?;
+        };
+        EssentialTask::AuditEcho.spawn_thread("audit-stderr", echo, drop)?;
         Ok(Self(Mutex::new(Handover { lines, written, is_blocked: false })))
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use keystead_audit_store::{Leaf, Retention, Store};
+use keystead_background::spawn_blocking;
 use keystead_state::View;
 use keystead_state::proto::ChangeRecord;
 use keystead_types::{NodeId, Region, UnixMillis};
@@ -199,7 +200,7 @@ impl AuditTrail {
         });
         let Err(failure) = written.await else { return Ok(()) };
         let shared = self.shared.clone();
-        let reserving = tokio::task::spawn_blocking(move || {
+        let reserving = spawn_blocking(move || {
             shared
                 .reserve
                 .as_ref()

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use keystead_audit_store::{ChangeId, Leaf, LogName, Record};
+use keystead_background::EssentialTask;
 use keystead_types::{Region, UnixMillis};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -69,7 +70,11 @@ pub(crate) fn start(shared: &Arc<Shared>) -> io::Result<()> {
     let Outputs { plain_file, store, .. } = &shared.outputs;
     if plain_file.is_some() || store.is_some() {
         let shared = shared.clone();
-        thread::Builder::new().name("audit-sync".into()).spawn(move || sync(&shared, &requests))?;
+        EssentialTask::AuditSync.spawn_thread(
+            "audit-sync",
+            move || sync(&shared, &requests),
+            drop,
+        )?;
     }
     // A crash may have come between the plain file and the store.
     let in_store = shared.outputs.last_change(LogName::Requests);
@@ -82,11 +87,12 @@ pub(crate) fn start(shared: &Arc<Shared>) -> io::Result<()> {
         copied_from_reserve: [0; 3],
         failed_resumption: None,
     };
-    thread::Builder::new().name("audit-writer".into()).spawn(move || writer.run()).map(drop)
+    EssentialTask::AuditWriter.spawn_thread("audit-writer", move || writer.run(), drop).map(drop)
 }
 
 fn sync(shared: &Shared, requests: &Receiver<()>) {
     while requests.recv().is_ok() {
+        EssentialTask::AuditSync.panic_point();
         thread::sleep(SYNC_DELAY);
         // This sync also serves a request that came meanwhile.
         let _ = requests.try_recv();
@@ -101,6 +107,7 @@ impl Writer {
         let (mut has_reserved_lines, mut spare) = (true, Batch::default());
         loop {
             let mut batch = self.shared.queue.next_batch(IDLE_INTERVAL, spare);
+            EssentialTask::AuditWriter.panic_point();
             batch.checks |= has_reserved_lines;
             let result = self.write(&mut batch);
             has_reserved_lines &= result.is_err();

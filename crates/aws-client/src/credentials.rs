@@ -3,6 +3,7 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use keystead_background::spawn_blocking;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -50,7 +51,7 @@ impl Credentials {
         let (program, arguments) = words.split_first().context("credential_process is empty")?;
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null()).stderr(Stdio::inherit());
-        let output = tokio::task::spawn_blocking(move || command.output()).await?;
+        let output = spawn_blocking(move || command.output()).await?;
         let output = output.with_context(|| format!("run credential_process {program}"))?;
         let printed = Zeroizing::new(output.stdout);
         ensure!(output.status.success(), "credential_process {program} failed: {}", output.status);

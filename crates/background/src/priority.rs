@@ -15,6 +15,7 @@ const ADDED_NICENESS: i32 = 9;
 ///
 /// # Errors
 /// No thread could be started, or the work panicked.
+#[expect(clippy::disallowed_methods, reason = "the caller learns of the thread's end")]
 pub fn spawn_at_low_priority<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = io::Result<T>> + Send {

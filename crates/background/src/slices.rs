@@ -6,7 +6,9 @@ use std::cell::RefCell;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
+
+use crate::unsupervised::spawn_blocking;
 
 /// A slice is about as long as a few requests.
 const SLICE: Duration = Duration::from_micros(200);

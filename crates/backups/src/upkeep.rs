@@ -1,8 +1,10 @@
-//! The loop that keeps a series of backups: write one, test it, and only then remove old ones.
+//! The periodic work that keeps a series of backups: write one, test it, and only then remove old ones.
 
 use std::io;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, repeat};
 use tokio::time::Instant;
 
 use crate::retention::{Candidate, RetentionRule, Selection};
@@ -33,41 +35,61 @@ pub(crate) enum Removal {
 }
 
 /// Backups of one kind in one place: scheduled backups, their copies, or the bases of an archive.
-pub(crate) trait Series {
-    type Name;
+pub(crate) trait Series: Send {
+    type Name: Send;
 
     fn rule(&self) -> RetentionRule;
 
-    async fn write_if_due(&mut self) -> io::Result<Writing>;
+    fn write_if_due(&mut self) -> impl Future<Output = io::Result<Writing>> + Send;
 
     fn is_test_due(&self, has_untested_backup: bool) -> bool {
         has_untested_backup
     }
 
     /// Tests the backup that was written last.
-    async fn test(&mut self) -> io::Result<()>;
+    fn test(&mut self) -> impl Future<Output = io::Result<()>> + Send;
 
     /// Lists the backups that retention counts, the newest first.
-    async fn candidates(&mut self) -> io::Result<Vec<Candidate<Self::Name>>>;
+    fn candidates(&mut self)
+    -> impl Future<Output = io::Result<Vec<Candidate<Self::Name>>>> + Send;
 
-    async fn remove(&mut self, selection: Selection<Self::Name>) -> io::Result<Removal>;
+    fn remove(
+        &mut self,
+        selection: Selection<Self::Name>,
+    ) -> impl Future<Output = io::Result<Removal>> + Send;
 
     /// Shows the result of a step in the log, the status and the metrics.
     fn report(&mut self, step: Step, failure: Option<&io::Error>);
 
     /// Waits until something may be due.
-    async fn pause(&mut self);
+    fn pause(&mut self) -> impl Future<Output = ()> + Send;
 }
 
 /// Keeps a series whose backups are due once in `interval`, for ever.
-pub(crate) async fn keep(mut series: impl Series, interval: Duration) {
-    let mut writing = Retry::new(FIRST_RETRY_DELAY, interval);
-    // A test is expensive, and its failure should last long enough for an alert.
-    let mut testing = Retry::new(MAX_RETRY_DELAY, interval);
-    let mut removing = Retry::new(FIRST_RETRY_DELAY, interval);
-    let mut needs_test = false;
-    let mut needs_removal = false;
-    loop {
+pub(crate) fn keep<'a>(series: impl Series + 'a, interval: Duration) -> BoxFuture<'a, ()> {
+    repeat(Upkeep {
+        series,
+        writing: Retry::new(FIRST_RETRY_DELAY, interval),
+        // A test is expensive, and its failure should last long enough for an alert.
+        testing: Retry::new(MAX_RETRY_DELAY, interval),
+        removing: Retry::new(FIRST_RETRY_DELAY, interval),
+        needs_test: false,
+        needs_removal: false,
+    })
+}
+
+struct Upkeep<S> {
+    series: S,
+    writing: Retry,
+    testing: Retry,
+    removing: Retry,
+    needs_test: bool,
+    needs_removal: bool,
+}
+
+impl<S: Series> Periodic for Upkeep<S> {
+    async fn run_once(&mut self) -> Next {
+        let Self { series, writing, testing, removing, needs_test, needs_removal } = self;
         if writing.is_allowed() {
             let result = series.write_if_due().await;
             if !matches!(result, Ok(Writing::Waiting)) {
@@ -75,30 +97,31 @@ pub(crate) async fn keep(mut series: impl Series, interval: Duration) {
                 series.report(Step::Write, result.as_ref().err());
             }
             if matches!(result, Ok(Writing::Done)) {
-                needs_test = true;
-                needs_removal = false;
+                *needs_test = true;
+                *needs_removal = false;
             }
         }
-        if testing.is_allowed() && series.is_test_due(needs_test) {
+        if testing.is_allowed() && series.is_test_due(*needs_test) {
             let result = series.test().await;
             testing.note(result.is_ok());
             series.report(Step::Test, result.as_ref().err());
-            needs_test = result.is_err();
+            *needs_test = result.is_err();
             // After a failure, the rule lets only backups go that have failed, too.
-            needs_removal = true;
+            *needs_removal = true;
             removing.wait(Duration::ZERO);
         }
-        if needs_removal && removing.is_allowed() {
-            let result = remove_expired(&mut series).await;
+        if *needs_removal && removing.is_allowed() {
+            let result = remove_expired(series).await;
             removing.note(result.is_ok());
             series.report(Step::Remove, result.as_ref().err());
             match result {
-                Ok(Removal::Done) => needs_removal = false,
+                Ok(Removal::Done) => *needs_removal = false,
                 Ok(Removal::Postponed) => removing.wait(POSTPONEMENT),
                 Err(_) => {}
             }
         }
         series.pause().await;
+        Next::Now
     }
 }
 

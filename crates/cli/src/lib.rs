@@ -45,6 +45,7 @@ const EVENT_INTERVAL: u32 = 8;
 
 /// Parses the command line and runs the command. `commit` is the Git commit of this build.
 pub fn run(commit: &'static str) -> ExitCode {
+    keystead_background::install_panic_hook();
     // Make all new files private to the user, including those that libraries create.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     if let Err(error) = fips::self_test() {
@@ -73,6 +74,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             OutboundProxy::set_current(outbound_proxy_from_env()?);
         }
         let status = command.run(VERSION, &mut demo_directory).await?;
+        keystead_background::check_essential_tasks()?;
         output::finish_result().map(|()| status)
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));

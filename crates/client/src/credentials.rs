@@ -91,6 +91,7 @@ impl Credentials {
         let (token, mut renew_after) = self.get(&mut sts).await?;
         let bearer = Bearer(Arc::new(RwLock::new(token)));
         let used = Arc::downgrade(&bearer.0);
+        #[expect(clippy::disallowed_methods, reason = "this runs in other programs")]
         tokio::spawn(async move {
             while let Some(pause) = renew_after {
                 tokio::time::sleep(pause).await;

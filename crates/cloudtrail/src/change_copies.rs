@@ -2,10 +2,12 @@
 //! away for long.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_audit::Parameters;
 use keystead_audit_store::{LogName, Run, Span, Store};
+use keystead_background::{Next, Periodic, repeat};
 use keystead_raft::MemberStatus;
 use keystead_region::clock;
 use keystead_state::TRAILS_VERSION;
@@ -19,22 +21,32 @@ const LISTING_TIME: Duration = Duration::from_secs(1);
 /// The pause doubles after each round, because no member may have what this one lacks.
 const PAUSES: Range<Duration> = Duration::from_millis(100)..Duration::from_secs(30);
 
-impl CloudTrail {
-    pub(crate) async fn run_change_copies(&self) {
-        let Some(store) = self.trail.store() else { return };
-        let mut pause = PAUSES.start;
-        loop {
-            sleep(pause).await;
-            if store.verifier().is_none() || self.region.view().cluster_version() < TRAILS_VERSION {
-                continue;
-            }
-            pause = PAUSES.end.min(pause * 2);
-            for member in self.members().iter().filter(|one| one.id != self.region.node().id()) {
-                if let Err(error) = self.copy_changes_of(member).await {
+struct Copier {
+    service: Arc<CloudTrail>,
+    pause: Duration,
+}
+
+impl Periodic for Copier {
+    async fn run_once(&mut self) -> Next {
+        let service = &self.service;
+        let is_signed = service.trail.store().is_some_and(|store| store.verifier().is_some());
+        if is_signed && service.region.view().cluster_version() >= TRAILS_VERSION {
+            self.pause = PAUSES.end.min(self.pause * 2);
+            let own_id = service.region.node().id();
+            for member in service.members().iter().filter(|member| member.id != own_id) {
+                if let Err(error) = service.copy_changes_of(member).await {
                     tracing::debug!(%error, "records of changes were not copied");
                 }
             }
         }
+        Next::After(self.pause)
+    }
+}
+
+impl CloudTrail {
+    pub(crate) async fn run_change_copies(self: Arc<Self>) {
+        sleep(PAUSES.start).await;
+        repeat(Copier { service: self, pause: PAUSES.start }).await;
     }
 
     async fn copy_changes_of(&self, member: &MemberStatus) -> Result<(), String> {

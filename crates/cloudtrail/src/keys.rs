@@ -1,6 +1,7 @@
 //! The keys with which a cluster signs checkpoints and digests. They are in the replicated state.
 
 use keystead_audit_store::Verifier;
+use keystead_background::spawn_blocking;
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::material::KeyMaterial;
@@ -27,7 +28,7 @@ pub(crate) async fn open_or_create(
     spec: KeySpec,
 ) -> Result<KeyMaterial, String> {
     if stored(&region.view(), spec).is_none() {
-        let generated = tokio::task::spawn_blocking(move || KeyMaterial::generate(spec)).await;
+        let generated = spawn_blocking(move || KeyMaterial::generate(spec)).await;
         let key = generated.map_err(text)?.map_err(text)?;
         let sealed = region.keyring().encrypt_value(Purpose::Credential, &aad(spec), &key.encode());
         let public = key.public_key().map(|public| public.der().to_vec()).unwrap_or_default();

@@ -11,6 +11,7 @@ use keystead_audit_store::{
     Checkpoint, Extent, Field, Gap, Holdings, LogName, Page, Position, Progress, Query, Record,
     Report, Search, Term,
 };
+use keystead_background::spawn_for_request;
 use keystead_raft::traits::NoAnswer;
 use keystead_types::UnixMillis;
 
@@ -53,7 +54,7 @@ impl CloudTrail {
             let this = self.clone();
             let _ = tokio::time::timeout(
                 KEY_TIMEOUT,
-                tokio::spawn(async move { this.start_signing().await }),
+                spawn_for_request(async move { this.start_signing().await }),
             )
             .await;
         }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use keystead_audit::AuditTrail;
 use keystead_audit_store::Store;
+use keystead_background::spawn_blocking;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_storage::S3Location;
@@ -108,7 +109,7 @@ impl CloudTrail {
         work: impl FnOnce(&Store) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let trail = self.trail.clone();
-        tokio::task::spawn_blocking(move || work(store_of(&trail)?)).await?
+        spawn_blocking(move || work(store_of(&trail)?)).await?
     }
 
     /// Like [`Self::with_store`], for work that gives way to requests.

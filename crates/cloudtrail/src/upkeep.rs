@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
 use keystead_audit_store::{ClusterStage, Round};
+use keystead_background::{Job, Next, Periodic, TaskHandle, every, repeat};
 use keystead_region::clock;
 use keystead_state::{AUDIT_VERSION, CREDENTIALS_VERSION, TRAILS_VERSION};
 use metrics::gauge;
-use tokio::time::sleep;
 
 use crate::anchoring::BARRIER_TIMEOUT;
 use crate::keys::text;
@@ -42,43 +41,33 @@ impl Failures {
 }
 
 impl CloudTrail {
-    /// Answers other members, and does all background work for ever.
-    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+    /// Answers other members, and starts all background work.
+    pub fn spawn_jobs(self: &Arc<Self>) -> Vec<TaskHandle> {
         self.answer_members();
-        Box::pin(async move {
-            let changes = async {
-                loop {
-                    self.write_changes().await;
-                    sleep(CHANGES_INTERVAL).await;
-                }
-            };
-            tokio::join!(
-                changes,
-                self.run_anchoring(),
-                self.run_first_report(),
-                self.run_change_copies(),
-                self.run_maintenance(),
-                self.run_delivery()
-            );
-        })
-    }
-
-    async fn run_first_report(&self) {
-        let mut pause = FIRST_REPORT_INTERVAL;
-        while self.trail.store().is_some() {
-            if self.region.node().leader().is_some() {
-                let reporting = async {
-                    self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(text)?;
-                    self.start_signing().await?;
-                    self.report().await
-                };
-                if reporting.await.is_ok() {
-                    return self.trail.gate.release();
-                }
-                pause = POLL_INTERVAL.min(pause * 2);
-            }
-            sleep(pause).await;
+        let mut jobs = vec![
+            Job::AuditChanges.spawn(self.clone(), |service| async move {
+                every(CHANGES_INTERVAL, || service.write_changes()).await;
+            }),
+            Job::AuditAnchoring.spawn(self.clone(), |service| repeat(Anchoring::new(service))),
+        ];
+        if self.trail.store().is_some() {
+            jobs.extend([
+                Job::AuditFirstReport.spawn(self.clone(), |service| {
+                    repeat(FirstReport { service, pause: FIRST_REPORT_INTERVAL })
+                }),
+                Job::AuditChangeCopies.spawn(self.clone(), Self::run_change_copies),
+                Job::AuditMaintenance
+                    .spawn(self.clone(), |service| repeat(Maintenance::new(service))),
+            ]);
         }
+        if let Some(options) = &self.delivery {
+            let interval = options.interval;
+            jobs.push(
+                Job::AuditDelivery
+                    .spawn(self.clone(), move |service| service.run_delivery(interval)),
+            );
+        }
+        jobs
     }
 
     /// Anchors the trail and reports its counts, unless it is closed.
@@ -99,74 +88,128 @@ impl CloudTrail {
         }
         self.report_counts().await.and(counted)
     }
+}
 
-    async fn run_anchoring(&self) {
-        let (mut anchored_at, mut adopted_through) = (Instant::now(), 0);
-        let mut failures = Failures::default();
-        loop {
-            // Without a leader, other parts of the node report the cause.
-            let has_leader = self.region.node().leader().is_some();
-            let mut result = if has_leader { self.start_signing().await } else { Ok(()) };
-            let is_hurried = self.region.view().audit().waiting_bytes() > HURRY_BYTES
-                || (has_leader && !self.is_reported_as(false));
-            if anchored_at.elapsed() >= ANCHOR_INTERVAL - POLL_INTERVAL || is_hurried {
-                anchored_at = Instant::now();
-                result = result.and(self.report().await);
-                if has_leader {
-                    failures.note("anchor", result);
-                }
+struct FirstReport {
+    service: Arc<CloudTrail>,
+    pause: Duration,
+}
+
+impl Periodic for FirstReport {
+    async fn run_once(&mut self) -> Next {
+        let service = &self.service;
+        if service.region.node().leader().is_some() {
+            let reporting = async {
+                service.region.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(text)?;
+                service.start_signing().await?;
+                service.report().await
+            };
+            if reporting.await.is_ok() {
+                service.trail.gate.release();
+                return Next::Never;
             }
-            if let Err(error) = self.end_trails().await {
-                tracing::debug!(%error, "the trail of a former member has no end yet");
-            }
-            if let Err(error) = self.release_changes(&mut adopted_through).await {
-                tracing::debug!(%error, "records of changes stay in the replicated state");
-            }
-            let view = self.region.view();
-            let waiting = view.audit().last_change() - view.audit().released_through();
-            gauge!("keystead_audit_waiting_changes").set(waiting as f64);
-            sleep(POLL_INTERVAL).await;
+            self.pause = POLL_INTERVAL.min(self.pause * 2);
+        }
+        Next::After(self.pause)
+    }
+}
+
+struct Anchoring {
+    service: Arc<CloudTrail>,
+    anchored_at: Instant,
+    adopted_through: u64,
+    failures: Failures,
+}
+
+impl Anchoring {
+    fn new(service: Arc<CloudTrail>) -> Self {
+        Self {
+            service,
+            anchored_at: Instant::now(),
+            adopted_through: 0,
+            failures: Failures::default(),
         }
     }
+}
 
-    /// Counts, imports, packs and drops records.
-    async fn run_maintenance(&self) {
-        let Some(store) = self.trail.store() else { return };
-        let (mut counting, mut failures) = (Failures::default(), Failures::default());
-        let mut freeing = Failures::default();
-        let mut brake = Brake::default();
-        loop {
-            // Counting comes first: what retention drops uncounted is a gap.
-            let (counted, view) = (self.count().await, self.region.view());
-            // Wrong clocks must not drop records.
-            let now = clock::now().min(view.certain_clock()).seconds();
-            let stage = match view.cluster_version() {
-                CREDENTIALS_VERSION.. => ClusterStage::Current,
-                TRAILS_VERSION..CREDENTIALS_VERSION => ClusterStage::SecondIndexes,
-                version if version < AUDIT_VERSION && view.is_initialised() => {
-                    ClusterStage::Unsigned
-                }
-                _ => ClusterStage::FirstIndexes,
-            };
-            drop(view);
-            let round = Round { now, stage, is_counting: counted == Ok(true) };
-            let maintaining = self.with_store_in_background(move |store| {
-                Ok((store.maintain(round), store.has_damage()))
-            });
-            let (result, has_damage) =
-                maintaining.await.unwrap_or_else(|error| (Err(error), false));
-            freeing.note("free space", self.keep_floor(&mut brake, now).await);
-            self.record_incidents().await;
-            gauge!("keystead_audit_damaged")
-                .set(u8::from(has_damage || self.has_seen_damage.load(Ordering::Relaxed)));
-            gauge!("keystead_audit_bytes").set(store.bytes_on_disk() as f64);
-            gauge!("keystead_audit_max_bytes").set(store.retention().max_bytes as f64);
-            let has_more = matches!(result, Ok(true)) || counted == Ok(true);
-            counting.note("count", counted.map(drop));
-            failures.note("pack or drop", result.map(drop));
-            if !has_more {
-                sleep(MAINTENANCE_INTERVAL).await;
+impl Periodic for Anchoring {
+    async fn run_once(&mut self) -> Next {
+        let service = &self.service;
+        // Without a leader, other parts of the node report the cause.
+        let has_leader = service.region.node().leader().is_some();
+        let mut result = if has_leader { service.start_signing().await } else { Ok(()) };
+        let is_hurried = service.region.view().audit().waiting_bytes() > HURRY_BYTES
+            || (has_leader && !service.is_reported_as(false));
+        if self.anchored_at.elapsed() >= ANCHOR_INTERVAL - POLL_INTERVAL || is_hurried {
+            self.anchored_at = Instant::now();
+            result = result.and(service.report().await);
+            if has_leader {
+                self.failures.note("anchor", result);
             }
         }
+        if let Err(error) = service.end_trails().await {
+            tracing::debug!(%error, "the trail of a former member has no end yet");
+        }
+        if let Err(error) = service.release_changes(&mut self.adopted_through).await {
+            tracing::debug!(%error, "records of changes stay in the replicated state");
+        }
+        let view = service.region.view();
+        let waiting = view.audit().last_change() - view.audit().released_through();
+        gauge!("keystead_audit_waiting_changes").set(waiting as f64);
+        Next::After(POLL_INTERVAL)
+    }
+}
+
+/// Counts, imports, packs and drops records.
+struct Maintenance {
+    service: Arc<CloudTrail>,
+    counting: Failures,
+    packing: Failures,
+    freeing: Failures,
+    brake: Brake,
+}
+
+impl Maintenance {
+    fn new(service: Arc<CloudTrail>) -> Self {
+        Self {
+            service,
+            counting: Failures::default(),
+            packing: Failures::default(),
+            freeing: Failures::default(),
+            brake: Brake::default(),
+        }
+    }
+}
+
+impl Periodic for Maintenance {
+    async fn run_once(&mut self) -> Next {
+        let service = &self.service;
+        let Some(store) = service.trail.store() else { return Next::Never };
+        // Counting comes first: what retention drops uncounted is a gap.
+        let counted = service.count().await;
+        let view = service.region.view();
+        // Wrong clocks must not drop records.
+        let now = clock::now().min(view.certain_clock()).seconds();
+        let stage = match view.cluster_version() {
+            CREDENTIALS_VERSION.. => ClusterStage::Current,
+            TRAILS_VERSION..CREDENTIALS_VERSION => ClusterStage::SecondIndexes,
+            version if version < AUDIT_VERSION && view.is_initialised() => ClusterStage::Unsigned,
+            _ => ClusterStage::FirstIndexes,
+        };
+        drop(view);
+        let round = Round { now, stage, is_counting: counted == Ok(true) };
+        let maintaining = service
+            .with_store_in_background(move |store| Ok((store.maintain(round), store.has_damage())));
+        let (result, has_damage) = maintaining.await.unwrap_or_else(|error| (Err(error), false));
+        self.freeing.note("free space", service.keep_floor(&mut self.brake, now).await);
+        service.record_incidents().await;
+        gauge!("keystead_audit_damaged")
+            .set(u8::from(has_damage || service.has_seen_damage.load(Ordering::Relaxed)));
+        gauge!("keystead_audit_bytes").set(store.bytes_on_disk() as f64);
+        gauge!("keystead_audit_max_bytes").set(store.retention().max_bytes as f64);
+        let has_more = matches!(result, Ok(true)) || counted == Ok(true);
+        self.counting.note("count", counted.map(drop));
+        self.packing.note("pack or drop", result.map(drop));
+        if has_more { Next::Now } else { Next::After(MAINTENANCE_INTERVAL) }
     }
 }

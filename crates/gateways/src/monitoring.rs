@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
+use keystead_background::{EssentialTask, spawn_for_request, task_faults};
 use keystead_net::body::RequestBody;
 use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, Listener, ResponseFuture, Service, TlsSession};
@@ -34,7 +35,7 @@ pub struct Readiness(Mutex<Option<(Instant, bool)>>);
 
 pub(crate) fn is_ready(gateway: Arc<dyn Gateway>) -> BoxFuture<'static, bool> {
     // The check runs as a task, so that its result is kept even if the client hangs up.
-    let check = tokio::spawn(async move {
+    let check = spawn_for_request(async move {
         let mut last = gateway.readiness().0.lock().await;
         if let Some((_, is_ready)) = last.filter(|(at, _)| at.elapsed() < MAX_AGE) {
             return is_ready;
@@ -113,7 +114,7 @@ pub async fn start_operations_port<G: Gateway>(address: SocketAddr, gateway: Arc
     }
     tracing::info!(operations = %listener.address(), "serving probes and metrics");
     let never: BoxFuture<'static, ()> = Box::pin(std::future::pending());
-    tokio::spawn(listener.serve(port, never, Duration::ZERO));
+    EssentialTask::OperationsPort.spawn(listener.serve(port, never, Duration::ZERO)).detach();
 }
 
 struct OperationsPort {
@@ -135,6 +136,7 @@ impl Service for OperationsPort {
                 ("/metrics", Some(recorded)) => {
                     let ready = is_ready(self.gateway.clone()).await;
                     metrics::gauge!("keystead_gateway_ready").set(u8::from(ready));
+                    metrics::gauge!("keystead_task_faults").set(task_faults().len() as f64);
                     recorded.refresh();
                     text_response(StatusCode::OK, recorded.render())
                 }

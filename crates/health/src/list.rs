@@ -79,6 +79,18 @@ conditions! {
     RegionLags: Warning, Cluster, "docs/operate/regions.md", "KeysteadRegionLags"
         => "Run `keystead health` in that Region, and `keystead region status` on the leader here.";
 
+    // The background tasks of a node.
+
+    /// A background task has ended unexpectedly within the last ten minutes, which is a bug.
+    TaskFailed: Critical, Member, "docs/recover/node-down.md#a-background-task-fails-or-hangs", "KeysteadTaskFaults"
+        => "The node restarts the task by itself. Report the problem with the output of `keystead \
+            diagnose`. If the task keeps failing while the other members are well, restart the node.";
+    /// Periodic work has not ended a run for too long, so it may hang.
+    TaskLate: Critical, Member, "docs/recover/node-down.md#a-background-task-fails-or-hangs", "KeysteadTaskFaults"
+        => "Check the disk, the storage location or the HSM that the task uses. If that is well, \
+            save the output of `keystead diagnose`. Then restart the node while the other members \
+            are well, and report the problem.";
+
     // A node that is stopped. Only `keystead diagnose` on its machine finds these.
 
     /// The disk of this node was rolled back, and the node refuses to start on it.

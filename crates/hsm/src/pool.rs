@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_background::spawn_for_request;
 use serde::Serialize;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
@@ -121,7 +122,7 @@ impl Pool {
         let (done, started) = oneshot::channel();
         // Log in on a task that outlives the request. The token counts a wrong PIN even if the
         // request times out, so the failure must be recorded in that case too.
-        tokio::spawn(async move {
+        spawn_for_request(async move {
             let started =
                 match timeout(call_timeout * START_TIMEOUT_FACTOR, Worker::start(&open_request))
                     .await

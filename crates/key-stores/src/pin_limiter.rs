@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use keystead_background::spawn_for_request;
 use keystead_hsm::Failure;
 use keystead_region::clock;
 use keystead_types::{AccountId, UnixMillis};
@@ -66,7 +67,7 @@ impl PinLimiter {
         };
         let mut accounts = token.lock_owned().await;
         // Use a separate task: the token counts a wrong PIN even if the request is cancelled.
-        let tried = tokio::spawn(async move { attempt.run(&mut accounts).await });
+        let tried = spawn_for_request(async move { attempt.run(&mut accounts).await });
         tried.await.unwrap_or(Err(Fault::Internal))
     }
 }

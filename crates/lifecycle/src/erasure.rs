@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use keystead_background::{Next, Periodic, repeat};
 use keystead_raft::EraseError;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -26,27 +27,38 @@ enum ErasureError {
 
 /// Runs forever, erasing key material from this node once a command has deleted it from the state.
 pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
-    let mut interval = tokio::time::interval(POLL_INTERVAL);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut forgotten, mut not_before) = (0, Instant::now());
-    loop {
-        interval.tick().await;
+    repeat(Eraser { server, erase_within, evicted_through: 0, not_before: Instant::now() }).await;
+}
+
+struct Eraser<'a> {
+    server: &'a RegionServer,
+    erase_within: Duration,
+    /// The log index up to which deleted key material has left the caches.
+    evicted_through: u64,
+    /// After a failure, the disk is left alone until this time.
+    not_before: Instant,
+}
+
+impl Periodic for Eraser<'_> {
+    async fn run_once(&mut self) -> Next {
+        let server = self.server;
         let view = server.view();
         let latest = view.erasures().last_deletion_index();
-        if forgotten < latest {
+        if self.evicted_through < latest {
             server.evict_deleted_material(&view);
-            forgotten = latest;
+            self.evicted_through = latest;
         }
-        if not_before > Instant::now() || !is_erasure_due(server, &view, erase_within) {
-            continue;
-        }
-        if let Err(error) = erase(server, latest).await {
+        if self.not_before <= Instant::now()
+            && is_erasure_due(server, &view, self.erase_within)
+            && let Err(error) = erase(server, latest).await
+        {
             tracing::warn!(
                 %error, region = %server.name(),
                 "erasure of deleted key material is delayed"
             );
-            not_before = Instant::now() + RETRY_DELAY;
+            self.not_before = Instant::now() + RETRY_DELAY;
         }
+        Next::After(POLL_INTERVAL)
     }
 }
 

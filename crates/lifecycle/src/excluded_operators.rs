@@ -5,6 +5,7 @@ use std::io::{self};
 use std::path::Path;
 use std::time::Duration;
 
+use keystead_background::{Next, Periodic, repeat, spawn_blocking};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_types::ClientCertificate;
@@ -17,16 +18,25 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Copies the names from the state to the file whenever they change, for ever.
 pub async fn keep_copy(region: &RegionServer, data_dir: Option<&Path>) {
-    let mut saved = None;
-    loop {
-        let names = Some(lines_of(&region.view()));
-        if saved != names {
-            match save(region, data_dir).await {
-                true => saved = names,
-                false => tokio::time::sleep(RETRY_INTERVAL).await,
+    repeat(Saver { region, data_dir, saved: None }).await;
+}
+
+struct Saver<'a> {
+    region: &'a RegionServer,
+    data_dir: Option<&'a Path>,
+    saved: Option<String>,
+}
+
+impl Periodic for Saver<'_> {
+    async fn run_once(&mut self) -> Next {
+        let names = Some(lines_of(&self.region.view()));
+        if self.saved != names {
+            if !save(self.region, self.data_dir).await {
+                return Next::After(RETRY_INTERVAL);
             }
+            self.saved = names;
         }
-        tokio::time::sleep(INTERVAL).await;
+        Next::After(INTERVAL)
     }
 }
 
@@ -39,7 +49,7 @@ pub async fn save(region: &RegionServer, data_dir: Option<&Path>) -> bool {
         return false;
     }
     let lines = lines_of(&view);
-    let writing = tokio::task::spawn_blocking(move || {
+    let writing = spawn_blocking(move || {
         let _turn = turn;
         if read(&data_dir).is_ok_and(|old| old == lines) {
             Ok(())

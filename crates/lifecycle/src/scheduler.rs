@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use keystead_api::Error;
+use keystead_background::{Next, Periodic, every, repeat};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
 use keystead_state::{CLUSTER_VERSION, IdentityUse, View, required_version};
@@ -26,24 +27,38 @@ const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Runs forever. On the leader, it deletes keys whose waiting period has ended, deletes expired
 /// imported material, rotates keys, and advances the replicated clock while the cluster is idle.
 pub async fn run_due_work(server: &RegionServer) {
-    let mut interval = tokio::time::interval(POLL_INTERVAL);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut last_tick = Instant::now();
-    let mut scan = RewrapScan::default();
-    loop {
-        interval.tick().await;
-        if !server.view().is_initialised() || !server.node().is_leader() {
-            continue;
+    repeat(Scheduler { server, last_command: Instant::now(), scan: RewrapScan::default() }).await;
+}
+
+struct Scheduler<'a> {
+    server: &'a RegionServer,
+    last_command: Instant,
+    scan: RewrapScan,
+}
+
+impl Periodic for Scheduler<'_> {
+    async fn run_once(&mut self) -> Next {
+        let began = Instant::now();
+        if self.server.view().is_initialised() && self.server.node().is_leader() {
+            self.propose_due_work().await;
         }
+        // Each run takes one batch, so a backlog should not wait for a whole pause.
+        Next::After(POLL_INTERVAL.saturating_sub(began.elapsed()))
+    }
+}
+
+impl Scheduler<'_> {
+    async fn propose_due_work(&mut self) {
+        let server = self.server;
         raise_cluster_version(server).await;
         advance_ca_rotation(server).await;
         let view = server.view();
-        let mut work = due_work(server, &view, &mut scan).await;
-        if work.is_empty() && last_tick.elapsed() >= IDLE_TICK_INTERVAL {
+        let mut work = due_work(server, &view, &mut self.scan).await;
+        if work.is_empty() && self.last_command.elapsed() >= IDLE_TICK_INTERVAL {
             work.push(command::Operation::Tick(proto::Tick {}));
         }
         for operation in work {
-            last_tick = Instant::now();
+            self.last_command = Instant::now();
             if let Err(error) = server.propose_system(operation).await {
                 tracing::warn!(%error, region = %server.name(), "scheduled work failed");
             }
@@ -128,15 +143,13 @@ async fn raise_cluster_version(server: &RegionServer) {
 /// Runs forever, writing to the log when keys and identities were last used. Proposes at most one
 /// command per `period`. Reports a use only if it is at least `period` later than the stored one.
 pub async fn run_usage_reports(server: &RegionServer, period: Duration) {
-    let mut interval = tokio::time::interval(period);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let least = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
-    loop {
-        interval.tick().await;
+    every(period, || async {
         if let Err(error) = report_uses(server, least).await {
             tracing::warn!(%error, region = %server.name(), "failed to report key usage");
         }
-    }
+    })
+    .await;
 }
 
 /// Reports all remaining key usage. This is the last step of a node's shutdown.

@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use keystead_background::spawn_for_request;
 use rustls::ServerConnection;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -208,14 +209,11 @@ impl Listener {
 
     /// Serves until `stop` resolves, then waits up to `grace` for requests in flight.
     pub async fn serve(self, service: Arc<impl Service>, stop: BoxFuture<'_, ()>, grace: Duration) {
-        let watching = self.tls.as_ref().map(|tls| tokio::spawn(tls.watch()));
+        let _watching = self.tls.as_ref().and_then(TlsIdentity::watch);
         let begun = self.accept_all(erase_type(service), stop).await;
         drop(self.listener);
         if tokio::time::timeout(grace, begun.drain()).await.is_err() {
             tracing::warn!("some requests were aborted at the end of shutdown_grace");
-        }
-        if let Some(watching) = watching {
-            watching.abort();
         }
     }
 
@@ -230,8 +228,7 @@ impl Listener {
         if let Ok(happened) = tokio::time::timeout(patience, &mut event).await {
             return happened;
         }
-        let _watching =
-            self.tls.as_ref().map(|tls| AbortOnDropHandle::new(tokio::spawn(tls.watch())));
+        let _watching = self.tls.as_ref().and_then(TlsIdentity::watch);
         let mut happened = None;
         let stop = async { happened = Some(event.await) };
         let begun = self.accept_all(erase_type(meanwhile), Box::pin(stop)).await;
@@ -290,7 +287,7 @@ impl Listener {
                 };
                 // The box keeps the task from holding the large future twice.
                 let serving = Box::pin(serving);
-                tokio::spawn(async move {
+                spawn_for_request(async move {
                     tokio::select! {
                         () = own_slot.taken_away() => {}
                         () = serving => {}
@@ -445,7 +442,7 @@ async fn serve_http<S>(
         }
     };
     // In a task of its own, the connection does not poll all the signals around it with each request.
-    let serving = AbortOnDropHandle::new(tokio::spawn(drain.clone().run(connection)));
+    let serving = AbortOnDropHandle::new(spawn_for_request(drain.clone().run(connection)));
     tokio::select! {
         () = closed => {}
         () = expired => tracing::debug!(%peer, "closed a connection whose certificate has expired"),

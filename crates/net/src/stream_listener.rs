@@ -8,11 +8,11 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use keystead_background::spawn_for_request;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::draining::{Drain, OpenConnections};
 use crate::listener::{
@@ -105,7 +105,7 @@ impl StreamListener {
         mut stop: BoxFuture<'_, ()>,
         grace: Duration,
     ) {
-        let _watching = AbortOnDropHandle::new(tokio::spawn(self.tls.watch()));
+        let _watching = self.tls.watch();
         let acceptor = TlsAcceptor::from(self.tls.server_config());
         let slots = Slots::new(self.address, S::MAX_CONNECTIONS, STRANGER_SLOTS);
         let mut connections = OpenConnections::default();
@@ -150,7 +150,7 @@ impl StreamListener {
                     Err(error) => service.report_failed_handshake(peer, &error),
                 }
             });
-            tokio::spawn(async move {
+            spawn_for_request(async move {
                 tokio::select! {
                     () = own_slot.taken_away() => {}
                     () = serving => {}

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use keystead_background::{Job, TaskHandle, every, spawn_blocking};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs;
@@ -17,7 +18,6 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoClientAuth, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, SupportedProtocolVersion, version};
-use tokio::time::MissedTickBehavior;
 
 use crate::certificate_facts::CertificateFacts;
 use crate::chain;
@@ -110,32 +110,26 @@ impl TlsIdentity {
 
     /// Polls the files every second, forever, and reloads them when they change. If the new
     /// certificate and key do not match, the last valid pair stays in use. An error is logged once.
-    pub fn watch(&self) -> impl Future<Output = ()> + Send + use<> {
-        let files = self.files.clone();
-        let watcher = files.map(|files| Watcher {
-            files,
-            last_metadata: self.metadata_at_load,
-            failure: None,
-        });
-        async move {
-            let Some(mut watcher) = watcher else { return };
-            let mut ticks = tokio::time::interval(WATCH_INTERVAL);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                ticks.tick().await;
-                let looked = tokio::task::spawn_blocking(move || {
-                    watcher.reload_if_changed();
-                    watcher.files.update_expiry_metric();
-                    watcher
-                });
-                match looked.await {
-                    Ok(back) => watcher = back,
-                    // This fails only when the runtime is shutting down.
-                    Err(_) => return,
-                }
-            }
-        }
+    ///
+    /// Dropping the result ends the polling. An identity without files needs none.
+    pub fn watch(&self) -> Option<TaskHandle> {
+        let files = self.files.clone()?;
+        let job = Job::TlsReload.for_subject(files.cert.display());
+        let watcher = Watcher { files, last_metadata: self.metadata_at_load, failure: None };
+        Some(job.spawn(Arc::new(Mutex::new(watcher)), |watcher| {
+            every(WATCH_INTERVAL, move || look_at_files(watcher.clone()))
+        }))
     }
+}
+
+async fn look_at_files(watcher: Arc<Mutex<Watcher>>) {
+    let looking = spawn_blocking(move || {
+        let mut watcher = watcher.lock();
+        watcher.reload_if_changed();
+        watcher.files.update_expiry_metric();
+    });
+    // The supervisor notices a panic. Otherwise this fails only while the runtime shuts down.
+    let _ = looking.await;
 }
 
 /// The certificate chain that a listener presents. After a renewal or a failed reload, it differs

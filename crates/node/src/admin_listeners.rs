@@ -5,14 +5,14 @@ use std::sync::Arc;
 use anyhow::Result;
 use keystead_admin::{AdminListener, AdminSocket};
 use keystead_audit::AuditTrail;
+use keystead_background::{EssentialTask, TaskHandle};
 use keystead_config::Config;
 use keystead_server::Readiness;
-use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(crate) struct AdminListeners {
     pub(crate) remote_address: Option<std::net::SocketAddr>,
-    remote_listener_task: Option<JoinHandle<()>>,
+    remote_listener_task: Option<TaskHandle>,
     /// Dropping this guard stops the listener for remote operators.
     stop_guard: DropGuard,
 }
@@ -28,12 +28,13 @@ impl AdminListeners {
         let socket = AdminSocket::bind(&config.data_dir.join(AdminSocket::FILE_NAME)).await?;
         // The socket serves until the process exits, so that operators can also observe a shutdown.
         let (served, trail) = (readiness.clone(), audit.clone());
-        tokio::spawn(socket.serve(served, trail, Box::pin(std::future::pending())));
+        let never = Box::pin(std::future::pending());
+        EssentialTask::AdminSocket.spawn(socket.serve(served, trail, never)).detach();
         let stopping = CancellationToken::new();
         let operators_address = operators.as_ref().map(AdminListener::address);
         let operators = operators.map(|listener| {
             let stop = Box::pin(stopping.clone().cancelled_owned());
-            tokio::spawn(listener.serve(
+            EssentialTask::OperatorListener.spawn(listener.serve(
                 readiness.clone(),
                 audit.clone(),
                 stop,
@@ -51,8 +52,7 @@ impl AdminListeners {
     pub(crate) async fn close(self) {
         drop(self.stop_guard);
         if let Some(operators) = self.remote_listener_task {
-            // Ignore the result: the only possible error is a panic, which is already logged.
-            let _ = operators.await;
+            operators.join().await;
         }
     }
 }

@@ -11,6 +11,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use keystead_audit::AuditTrail;
 use keystead_audit_store::{LogName, Position, Record, Store, split_lines};
+use keystead_background::spawn_blocking;
 use keystead_config::Config;
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_recovery::{Inventory, Place, Problem};
@@ -114,7 +115,7 @@ async fn states(config: &Config, place: Place) -> io::Result<Option<&'static str
 async fn records(
     has_records: impl FnOnce() -> io::Result<bool> + Send + 'static,
 ) -> io::Result<Option<&'static str>> {
-    Ok(tokio::task::spawn_blocking(has_records).await??.then_some("audit records"))
+    Ok(spawn_blocking(has_records).await??.then_some("audit records"))
 }
 
 fn store_has_records(store: &Store) -> io::Result<bool> {

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use futures::FutureExt;
 use keystead_admin::AdminListener;
 use keystead_audit::AuditTrail;
+use keystead_background::{EssentialTask, Job};
 use keystead_config::Config;
 use keystead_crypto::fips;
 use keystead_lifecycle::cluster;
@@ -59,7 +60,7 @@ pub async fn run(
     let gate = Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &known_seeds));
     let closing = gate.subscribe_to_sealing();
     let audit = open_audit(config)?;
-    tokio::spawn(reopen_on_sighup(hangups, audit.clone()));
+    reopen_on_sighup(hangups, audit.clone());
     let exporters = config.otlp.start(&config.name, config.region.as_str())?;
     let signals = signals.with_stop_request(closing.clone());
     let ran = run_node((config, file), signals, (gate, audit.clone()), exporters.as_ref()).await;
@@ -113,7 +114,7 @@ async fn run_node(
             .with_certificates(certificates),
     );
     let seeds = &config.cluster.seeds;
-    tokio::spawn(keystead_server::watch_health(readiness.clone(), &config.name, seeds));
+    keystead_server::watch_health(&readiness, &config.name, seeds);
     let (_, reported) = watch::channel(readiness.clone());
     let operations =
         serve::start_monitoring_listener(config.monitoring_addr, false, reported, exporters)
@@ -175,15 +176,18 @@ async fn run_node(
         %operations,
         "serving"
     );
-    tokio::spawn(cluster::keep_machine_recorded(region.server.clone(), settings));
+    let mut jobs =
+        vec![Job::MachineRecord.spawn((region.server.clone(), settings), |(server, settings)| {
+            cluster::keep_machine_recorded(server, settings)
+        })];
     if peers.is_some() {
         if config.cluster.heals || !config.cluster.seeds.is_empty() {
-            remembered_seeds::keep_current(config, region.server.clone());
+            jobs.push(remembered_seeds::keep_current(config, region.server.clone()));
         }
         let seeds = with_all_seeds.cluster.seeds.clone();
-        tokio::spawn(async move {
-            cluster::enrol_until_removed(&region.server, &region.enrolment, &seeds).await
-        });
+        jobs.push(Job::Enrolment.spawn((region, seeds), |(region, seeds)| async move {
+            cluster::enrol_until_removed(&region.server, &region.enrolment, &seeds).await;
+        }));
     }
     let options = FrontendOptions {
         jwks_account: config.jwks_account,
@@ -194,9 +198,9 @@ async fn run_node(
     };
     let front = Frontend::new(regions.clone(), readiness.clone(), options)
         .with_proxies(config.proxies.clone());
-    let running = RunningRegions::start(front, readiness);
+    let running = Arc::new(RunningRegions::start(front, readiness));
     let outcome =
-        serve_all(config, running, (clients, kmip, admin, region_listener), signals).await;
+        serve_all(config, running.clone(), (clients, kmip, admin, region_listener), signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");
     Ok(false)
@@ -205,7 +209,7 @@ async fn run_node(
 /// Serves clients, KMIP clients, operators and other Regions until the node stops.
 async fn serve_all(
     config: &Config,
-    running: RunningRegions,
+    running: Arc<RunningRegions>,
     (clients, kmip, admin, regions): (
         Listener,
         Option<StreamListener>,
@@ -216,18 +220,20 @@ async fn serve_all(
 ) -> Result<()> {
     let front = running.front.clone();
     let kmip_states = kmip_port_states(running.readiness.clone());
-    let (_, running) = watch::channel(Arc::new(running));
+    let (_, running) = watch::channel(running);
     let stopping = CancellationToken::new();
     let regions = async {
         let Some(listener) = regions else { return };
-        listener.serve(Box::pin(stopping.cancelled())).await;
+        let _ =
+            EssentialTask::RegionListener.run(listener.serve(Box::pin(stopping.cancelled()))).await;
     };
     let own_front = front.clone();
     let kmip = async {
         let Some((listener, settings)) = kmip.zip(config.kmip.as_ref()) else { return };
         let service = Arc::new(KmipService::new(settings.account, move || own_front.clone()));
         let stop = Box::pin(stopping.cancelled());
-        listener.serve_in_states(kmip_states, service, stop, config.shutdown_grace).await;
+        let serving = listener.serve_in_states(kmip_states, service, stop, config.shutdown_grace);
+        let _ = EssentialTask::KmipListener.run(serving).await;
     };
     let operators = async {
         stopping.cancelled().await;

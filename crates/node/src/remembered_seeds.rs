@@ -3,9 +3,11 @@
 //!
 //! They are only hints: the node that answers must prove the join secret or the token.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_background::{Job, Next, Periodic, TaskHandle, repeat, spawn_blocking};
 use keystead_config::Config;
 use keystead_lifecycle::recovery::{damaged_data, inspect, leftover_data};
 use keystead_region::region::RegionServer;
@@ -53,25 +55,36 @@ pub(crate) fn add_after_damage(config: &Config) -> Config {
     extended
 }
 
-/// Starts the task that keeps the file current. `config` must have only the configured seeds.
-pub(crate) fn keep_current(config: &Config, region: Arc<RegionServer>) {
-    let (path, heading) = (config.data_dir.join(FILE_NAME), first_line(config));
-    tokio::spawn(async move {
-        let mut written = None;
-        loop {
-            if let Some(addresses) = other_addresses(&region)
-                && written.as_ref() != Some(&addresses)
-            {
-                let (path, text) = (path.clone(), format!("{heading}{addresses}"));
-                let write = move || keystead_atomic_file::replace(&path, text.as_bytes());
-                match tokio::task::spawn_blocking(write).await {
-                    Ok(Ok(())) => written = Some(addresses),
-                    failure => tracing::debug!(?failure, "the seeds were not saved"),
-                }
+/// Starts the job that keeps the file current. `config` must have only the configured seeds.
+pub(crate) fn keep_current(config: &Config, region: Arc<RegionServer>) -> TaskHandle {
+    let path = config.data_dir.join(FILE_NAME);
+    let saver = SeedSaver { region, path, heading: first_line(config), written: None };
+    Job::RememberedSeeds.spawn(saver, repeat)
+}
+
+#[derive(Clone)]
+struct SeedSaver {
+    region: Arc<RegionServer>,
+    path: PathBuf,
+    heading: String,
+    written: Option<String>,
+}
+
+impl Periodic for SeedSaver {
+    async fn run_once(&mut self) -> Next {
+        if let Some(addresses) = other_addresses(&self.region)
+            && self.written.as_ref() != Some(&addresses)
+        {
+            let path = self.path.clone();
+            let text = format!("{}{addresses}", self.heading);
+            let write = move || keystead_atomic_file::replace(&path, text.as_bytes());
+            match spawn_blocking(write).await {
+                Ok(Ok(())) => self.written = Some(addresses),
+                failure => tracing::debug!(?failure, "the seeds were not saved"),
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
-    });
+        Next::After(POLL_INTERVAL)
+    }
 }
 
 /// Returns one address in each line, or `None` while a new node knows only former members.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use keystead_admin::AdminListener;
+use keystead_background::{Job, TaskHandle};
 use keystead_config::Config;
 use keystead_lifecycle::renewal::{NodeRenewal, OperatorTrust};
 use keystead_net::tls::ServedChain;
 use keystead_server::ServedRegion;
-use tokio::task::JoinSet;
 
 pub(crate) struct Renewals {
     pub(crate) of_node: Arc<NodeRenewal>,
@@ -26,16 +26,19 @@ impl Renewals {
         Self { of_node: Arc::new(of_node), of_operators: operators.map(AdminListener::trust) }
     }
 
-    /// The tasks end when the result is dropped.
-    pub(crate) fn spawn(self, region: &Arc<ServedRegion>) -> JoinSet<()> {
-        let Self { of_node, of_operators } = self;
-        let (mut tasks, served) = (JoinSet::new(), region.clone());
-        tasks.spawn(async move { of_node.run(&served.server, &served.enrolment).await });
-        if let Some(trust) = of_operators {
-            let server = region.server.clone();
-            trust.follow(&server);
-            tasks.spawn(async move { trust.run(&server).await });
+    /// The jobs end when the result is dropped.
+    pub(crate) fn spawn(self, region: &Arc<ServedRegion>) -> Vec<TaskHandle> {
+        let context = (self.of_node, region.clone());
+        let mut jobs = vec![Job::NodeCertificate.spawn(context, |(renewal, region)| async move {
+            renewal.run(&region.server, &region.enrolment).await;
+        })];
+        if let Some(trust) = self.of_operators {
+            trust.follow(&region.server);
+            let context = (trust, region.server.clone());
+            jobs.push(Job::OperatorCertificates.spawn(context, |(trust, server)| async move {
+                trust.run(&server).await;
+            }));
         }
-        tasks
+        jobs
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use futures::future::select_all;
+use keystead_background::{EssentialTask, Job, TaskHandle, check_essential_tasks};
 use keystead_lifecycle::scheduler::report_uses_at_shutdown;
 use keystead_net::listener::{Listener, Service};
 use keystead_region::metrics;
@@ -15,7 +16,6 @@ use keystead_server::{Frontend, MonitoringPort, Readiness, ServedRegion};
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio_util::sync::DropGuard;
 
 use crate::signals::ShutdownSignals;
@@ -41,8 +41,8 @@ pub async fn start_monitoring_listener(
     let recorder = Metrics::install(exporters);
     metrics::describe_all();
     let port = Arc::new(MonitoringPort::new(readiness, recorder));
-    tokio::spawn(port.clone().run_metrics_refresh());
-    tokio::spawn(port.serve(listener));
+    Job::MetricsRefresh.spawn(port.clone(), MonitoringPort::run_metrics_refresh).detach();
+    EssentialTask::OperationsPort.spawn(port.serve(listener)).detach();
     Ok(address)
 }
 
@@ -63,25 +63,24 @@ pub async fn stop_node(region: &RegionServer) -> Result<()> {
     region.node().shutdown().await.with_context(|| format!("stop {}", region.name()))
 }
 
-/// The Regions that are being served, and their background tasks.
+/// The Regions that are being served, and their background jobs, which end when this is dropped. Keep it
+/// until after [`shut_down`], which waits for some of them.
 pub struct RunningRegions {
     pub front: Arc<Frontend>,
     pub readiness: Arc<Readiness>,
-    tasks: Vec<JoinHandle<()>>,
+    jobs: Vec<TaskHandle>,
 }
 
 impl RunningRegions {
     pub fn start(front: Frontend, readiness: Arc<Readiness>) -> Self {
-        let mut tasks = vec![tokio::spawn(readiness.clone().log_changes())];
-        for region in front.regions() {
-            tasks.push(tokio::spawn(region.clone().run_background_tasks()));
-        }
-        Self { front: Arc::new(front), readiness, tasks }
+        let mut jobs = vec![Job::ReadinessLog.spawn(readiness.clone(), Readiness::log_changes)];
+        jobs.extend(front.regions().iter().flat_map(ServedRegion::spawn_jobs));
+        Self { front: Arc::new(front), readiness, jobs }
     }
 
     /// Stops these Regions. Called when a reset of a development node has replaced them.
     pub async fn discard(&self) -> Result<()> {
-        self.tasks.iter().for_each(JoinHandle::abort);
+        self.jobs.iter().for_each(TaskHandle::cancel);
         self.readiness.mark_draining();
         shut_down(self.front.regions(), Ok(())).await
     }
@@ -107,7 +106,7 @@ async fn wait_for_failure<R: Borrow<RunningRegions>>(
     }
 }
 
-/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so
+/// Serves until SIGTERM or SIGINT, or until a node or an essential task fails. Then drops `stopping`, so
 /// that the other listeners stop accepting connections too.
 pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     listener: Listener,
@@ -120,10 +119,11 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     let current = || watch::Receiver::borrow(&running).clone();
     let mut reason = None;
     let stop = async {
-        tokio::select! {
-            () = signals.recv() => {}
-            failed = wait_for_failure(running.clone()) => reason = Some(failed),
-        }
+        reason = tokio::select! {
+            biased;
+            failed = wait_for_failure(running.clone()) => Some(failed),
+            () = signals.recv() => check_essential_tasks().err().map(|failure| failure.to_string()),
+        };
         tracing::info!("stopping");
         let last = current();
         let RunningRegions { front, readiness, .. } = R::borrow(&last);
@@ -136,9 +136,10 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
         tokio::time::sleep(DRAIN_DELAY).await;
         drop(stopping);
     };
-    listener.serve(service, Box::pin(stop), grace).await;
+    let served =
+        EssentialTask::ClientListener.run(listener.serve(service, Box::pin(stop), grace)).await;
     R::borrow(&current()).front.wait_for_detached_requests(grace).await;
-    match reason {
+    match reason.or(served.err().map(|failure| failure.to_string())) {
         Some(reason) => bail!("a node failed and must be restarted: {reason}"),
         None => Ok(()),
     }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_audit::AuditTrail;
+use keystead_background::{Job, wait_for_task_failure};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 pub struct ShutdownSignals {
     terminate: Signal,
@@ -27,21 +28,27 @@ impl ShutdownSignals {
         Self { stop_request: Some(stop_request), ..self }
     }
 
-    /// Waits for SIGTERM, SIGINT or a stop request.
+    /// Waits for SIGTERM, SIGINT, a stop request, or the failure of an essential task.
     pub async fn recv(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
+            _ = wait_for_task_failure() => {}
             () = wait_for_stop_request(self.stop_request.as_mut()) => {}
         }
     }
 }
 
-/// Reopens the audit file on every SIGHUP.
-pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
-    while hangup.recv().await.is_some() {
-        audit.reopen();
-    }
+/// Starts the job that reopens the audit file on every SIGHUP, until the process exits.
+pub fn reopen_on_sighup(hangups: Signal, audit: Arc<AuditTrail>) {
+    let context = (Arc::new(Mutex::new(hangups)), audit);
+    let job = Job::AuditReopening.spawn(context, |(hangups, audit)| async move {
+        let mut hangups = hangups.lock().await;
+        while hangups.recv().await.is_some() {
+            audit.reopen();
+        }
+    });
+    job.detach();
 }
 
 /// Starts watching for SIGHUP, which then no longer terminates the process.

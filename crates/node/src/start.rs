@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use keystead_audit::AuditTrail;
+use keystead_background::{EssentialTask, Job, TaskHandle};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, WrappedRootKey, file};
 use keystead_lifecycle::boot::{self, DataLocation, NodeSetup};
@@ -15,7 +16,6 @@ use keystead_peers::{GrpcRegionTransport, RegionListener};
 use keystead_raft::RECOVERY_ADVICE;
 use keystead_raft::peer::{GrpcTransport, LastAddresses, PeerListener};
 use keystead_server::{ServedRegion, StartStep};
-use tokio::task::JoinHandle;
 
 use crate::earlier_cluster;
 use crate::setup::{build_node_setup, read_join_credential, region_options, request_settings};
@@ -34,7 +34,7 @@ pub(crate) struct StartingNode<'a> {
 
 pub(crate) struct StartedNode {
     pub(crate) region: Arc<ServedRegion>,
-    pub(crate) peer_listener_task: Option<JoinHandle<()>>,
+    pub(crate) peer_listener_task: Option<TaskHandle>,
     pub(crate) region_listener: Option<RegionListener>,
 }
 
@@ -164,8 +164,8 @@ impl<'a> StartingNode<'a> {
         if config.cluster.heals {
             cluster::enable_healing(region, config.cluster.heal_after);
         }
-        let (opening, automatic) = (region.clone(), config.seals.clone());
-        tokio::spawn(keep_seals_open(opening, automatic));
+        let context = (region.clone(), config.seals.clone());
+        Job::SealOpening.spawn(context, |(region, seals)| keep_seals_open(region, seals)).detach();
         let taking_part = async {
             if peers.is_none() && config.region_addr.is_none() {
                 // A single node has no member certificate, so a CA rotation need not wait for it.
@@ -185,9 +185,12 @@ impl<'a> StartingNode<'a> {
             let seeds = &config.cluster.seeds;
             cluster::check_for_rollback(region, &identity, &config.data_dir, seeds).await?;
             identity.announce_process();
-            let (renewed, own, folder) =
-                (region.clone(), identity.clone(), config.data_dir.clone());
-            tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
+            let context = (region.clone(), identity.clone(), config.data_dir.clone());
+            let renewing =
+                Job::MemberCertificate.spawn(context, |(region, identity, folder)| async move {
+                    cluster::run_renewals(&region, &identity, &folder).await;
+                });
+            renewing.detach();
             exchange.set_transport(Arc::new(GrpcRegionTransport::new(identity.clone())));
             let region_listener = match config.region_addr {
                 Some(address) => {
@@ -213,7 +216,7 @@ impl<'a> StartingNode<'a> {
             );
             Ok(StartedNode {
                 region: served.clone(),
-                peer_listener_task: Some(tokio::spawn(serving)),
+                peer_listener_task: Some(EssentialTask::MemberListener.spawn(serving)),
                 region_listener,
             })
         };

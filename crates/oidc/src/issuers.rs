@@ -10,8 +10,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use http::Uri;
+use keystead_background::{Next, Periodic, repeat};
 use keystead_net::trusted_cas;
 use keystead_state::View;
 use keystead_types::{Issuer, Region};
@@ -332,6 +334,36 @@ struct FetchedKeys {
     file_version: Option<(SystemTime, u64)>,
 }
 
+struct Fetcher<'a, V> {
+    issuers: &'a Issuers,
+    region: &'a Region,
+    view: V,
+    store: &'a dyn JwksStore,
+    in_flight: FuturesUnordered<BoxFuture<'a, ()>>,
+}
+
+impl<V: Fn() -> Arc<View> + Send> Periodic for Fetcher<'_, V> {
+    /// The run has its own pause, because the fetches make progress only while it waits for them.
+    async fn run_once(&mut self) -> Next {
+        let Self { issuers, region, store, .. } = *self;
+        let room = MAX_CONCURRENT_FETCHES.saturating_sub(self.in_flight.len());
+        for (issuer, fetch_config) in issuers.start_due_fetches(&(self.view)(), room, store) {
+            self.in_flight.push(Box::pin(async move {
+                issuers.load_stored_keys(&issuer, &fetch_config, store);
+                let result = issuers.fetch_keys(&issuer, &fetch_config, store).await;
+                issuers.record_fetch_result(&issuer, region, result);
+                issuers.fetch_finished.send_replace(());
+            }));
+        }
+        tokio::select! {
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+            () = issuers.fetch_requested.notified() => {}
+            Some(()) = self.in_flight.next() => {}
+        }
+        Next::Now
+    }
+}
+
 impl Issuers {
     /// Keeps the keys of all issuers up to date, forever.
     pub async fn run(
@@ -340,25 +372,12 @@ impl Issuers {
         view: impl Fn() -> Arc<View> + Send,
         store: &dyn JwksStore,
     ) {
-        let mut interval = tokio::time::interval(POLL_INTERVAL);
-        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut in_flight = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                _ = interval.tick() => {}
-                () = self.fetch_requested.notified() => {}
-                Some(()) = in_flight.next() => {}
-            }
-            let room = MAX_CONCURRENT_FETCHES.saturating_sub(in_flight.len());
-            for (issuer, fetch_config) in self.start_due_fetches(&view(), room, store) {
-                in_flight.push(async move {
-                    self.load_stored_keys(&issuer, &fetch_config, store);
-                    let result = self.fetch_keys(&issuer, &fetch_config, store).await;
-                    self.record_fetch_result(&issuer, region, result);
-                    self.fetch_finished.send_replace(());
-                });
-            }
+        // The fetches of an earlier run have ended with it, without a result.
+        for state in self.lock().values_mut() {
+            state.fetch_requested |= std::mem::take(&mut state.in_flight);
         }
+        let in_flight = FuturesUnordered::new();
+        repeat(Fetcher { issuers: self, region, view, store, in_flight }).await;
     }
 
     /// Loads an issuer's keys from the store, if none are cached.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_background::{Job, Next, Periodic, TaskHandle, repeat};
 use keystead_crypto::random;
 use keystead_crypto::region::encrypt_message;
 use keystead_region::metrics;
@@ -12,7 +13,6 @@ use keystead_state::proto::{self, command, outcome};
 use keystead_state::{RegionPeer, StreamCursors, View};
 use keystead_types::Region;
 use prost::Message;
-use tokio::task::{AbortHandle, JoinSet};
 
 use super::receive::BARRIER_TIMEOUT;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
@@ -32,63 +32,76 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BATCH_MESSAGES: usize = 200;
 const MAX_BATCH_BYTES: usize = 512 * 1024;
 
-impl PeerExchange {
-    /// Runs one sender task for each peer, forever.
-    pub async fn run(self: Arc<Self>) {
-        // Dropping the set aborts the tasks.
-        let mut tasks = JoinSet::new();
-        let mut senders: BTreeMap<Region, AbortHandle> = BTreeMap::new();
-        loop {
-            let view = self.region.view();
-            senders.retain(|region, sender| {
-                let stays = view.region_peer(region).is_some() && !sender.is_finished();
-                if !stays {
-                    sender.abort();
-                    // Reset the metrics, so that alerts about a lost peer end when it is removed.
-                    metrics::set_region_lag(region, 0, 0);
-                    metrics::set_region_unreachable(region, 0);
-                }
-                stays
-            });
-            for peer in view.region_peers() {
-                let (entries, age_ms) = replication_lag(&self.region, &view, &peer.region);
-                metrics::set_region_lag(&peer.region, entries, age_ms);
-                let silent_ms = self.region.peer_tracker.unreachable_for_ms(&peer.region);
-                metrics::set_region_unreachable(&peer.region, silent_ms);
-                senders.entry(peer.region.clone()).or_insert_with(|| {
-                    tasks.spawn(Arc::clone(&self).send_to_peer(peer.region.clone()))
-                });
-            }
-            while tasks.try_join_next().is_some() {}
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-    }
+/// Keeps one job running for each peer.
+struct Senders {
+    exchange: Arc<PeerExchange>,
+    jobs: BTreeMap<Region, TaskHandle>,
+}
 
-    /// Sends the outbox to one peer, until that peer is removed.
-    async fn send_to_peer(self: Arc<Self>, region: Region) {
-        let mut greeted: Option<Instant> = None;
-        loop {
-            let view = self.region.view();
-            let Some(peer) = view.region_peer(&region).cloned() else { return };
-            // Only the leader delivers the outbox. Other nodes only check that the peer is up.
-            let leads = self.region.node().is_leader();
-            let pause = if leads { HEARTBEAT_INTERVAL } else { FOLLOWER_HEARTBEAT_INTERVAL };
-            let waits = leads && view.outbox(&region).next().is_some();
-            let idle = !waits && greeted.is_some_and(|greeted| greeted.elapsed() < pause);
-            if idle {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                continue;
+impl Periodic for Senders {
+    async fn run_once(&mut self) -> Next {
+        let server = &self.exchange.region;
+        let view = server.view();
+        self.jobs.retain(|region, job| {
+            let stays = view.region_peer(region).is_some() && !job.is_finished();
+            if !stays {
+                // Reset the metrics, so that alerts about a lost peer end when it is removed.
+                metrics::set_region_lag(region, 0, 0);
+                metrics::set_region_unreachable(region, 0);
             }
-            match tokio::time::timeout(EXCHANGE_TIMEOUT, self.exchange_once(&peer)).await {
-                Ok(Ok(())) => {
-                    greeted = Some(Instant::now());
-                    continue;
-                }
-                Ok(Err(error)) => self.record_failure(&region, &error.to_string()),
-                Err(_) => self.record_failure(&region, "no answer in time"),
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
+            stays
+        });
+        for peer in view.region_peers() {
+            let (entries, age_ms) = replication_lag(server, &view, &peer.region);
+            metrics::set_region_lag(&peer.region, entries, age_ms);
+            let silent_ms = server.peer_tracker.unreachable_for_ms(&peer.region);
+            metrics::set_region_unreachable(&peer.region, silent_ms);
+            self.jobs.entry(peer.region.clone()).or_insert_with(|| {
+                let exchange = Arc::clone(&self.exchange);
+                let sender = Sender { exchange, peer: peer.region.clone(), greeted: None };
+                Job::RegionSender.for_subject(&peer.region).spawn(sender, repeat)
+            });
         }
+        Next::After(RETRY_DELAY)
+    }
+}
+
+/// Sends the outbox to one peer, until that peer is removed.
+#[derive(Clone)]
+struct Sender {
+    exchange: Arc<PeerExchange>,
+    peer: Region,
+    greeted: Option<Instant>,
+}
+
+impl Periodic for Sender {
+    async fn run_once(&mut self) -> Next {
+        let exchange = &self.exchange;
+        let view = exchange.region.view();
+        let Some(peer) = view.region_peer(&self.peer).cloned() else { return Next::Never };
+        // Only the leader delivers the outbox. Other nodes only check that the peer is up.
+        let leads = exchange.region.node().is_leader();
+        let pause = if leads { HEARTBEAT_INTERVAL } else { FOLLOWER_HEARTBEAT_INTERVAL };
+        let waits = leads && view.outbox(&self.peer).next().is_some();
+        if !waits && self.greeted.is_some_and(|greeted| greeted.elapsed() < pause) {
+            return Next::After(POLL_INTERVAL);
+        }
+        match tokio::time::timeout(EXCHANGE_TIMEOUT, exchange.exchange_once(&peer)).await {
+            Ok(Ok(())) => {
+                self.greeted = Some(Instant::now());
+                return Next::Now;
+            }
+            Ok(Err(error)) => exchange.record_failure(&self.peer, &error.to_string()),
+            Err(_) => exchange.record_failure(&self.peer, "no answer in time"),
+        }
+        Next::After(RETRY_DELAY)
+    }
+}
+
+impl PeerExchange {
+    /// Runs one sender for each peer, forever.
+    pub async fn run(self: Arc<Self>) {
+        repeat(Senders { exchange: self, jobs: BTreeMap::new() }).await;
     }
 
     fn record_failure(&self, peer: &Region, error: &str) {

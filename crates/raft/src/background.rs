@@ -4,12 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{EssentialTask, Next, Periodic, TaskHandle, every, repeat};
 use openraft::async_runtime::WatchReceiver;
-use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
 use crate::blocking::run_maybe_blocking;
 use crate::election::quorum_loss::pause_without_quorum;
 use crate::node_core::Core;
+use crate::proposal_queue::WaitingProposals;
 use crate::reads::barrier::{ReadIndexRound, ViewRound};
 use crate::reads::rounds::RoundRunner;
 use crate::timings::Timings;
@@ -26,7 +29,13 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long changed rows may wait. This bounds what a node applies again after a crash.
 const ROW_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
+/// The unexpected end of any of these tasks trips the node's failure latch. They keep `core` alive until
+/// their handles are dropped.
+pub(crate) fn spawn(
+    core: &Arc<Core>,
+    proposals: WaitingProposals,
+    timings: &Timings,
+) -> Vec<TaskHandle> {
     let clock = || Arc::clone(&core.clock);
     let view_rounds = ViewRound::new(Arc::clone(core));
     let view_rounds =
@@ -39,38 +48,55 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         clock(),
         Duration::ZERO,
     );
+    let spawn = |task: EssentialTask, work: BoxFuture<'static, ()>| {
+        task.spawn_with_latch(work, core.health.task_latch())
+    };
+    let core = || Arc::clone(core);
     vec![
-        tokio::spawn(view_rounds.run()),
-        tokio::spawn(read_index_rounds.run()),
-        tokio::spawn(compare_clocks(Arc::clone(core))),
-        tokio::spawn(avoid_leading_if_unhealthy(Arc::clone(core))),
-        tokio::spawn(pause_without_quorum(Arc::clone(core), timings.clone())),
-        tokio::spawn(log_leader_changes(Arc::clone(core))),
-        tokio::spawn(write_rows(Arc::clone(core))),
-        tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
-        tokio::spawn(run_rollback_detection(Arc::clone(core))),
-        tokio::spawn(compare_states(Arc::clone(core))),
-        tokio::spawn(compare_histories(Arc::clone(core))),
-        tokio::spawn(Arc::clone(core).keep_service_record()),
-        tokio::spawn(Arc::clone(core).hand_over_when_disk_hangs()),
-        tokio::spawn(Arc::clone(core).complete_interrupted_changes()),
+        spawn(EssentialTask::BarrierRounds, Box::pin(view_rounds.run())),
+        spawn(EssentialTask::ReadIndexRounds, Box::pin(read_index_rounds.run())),
+        spawn(EssentialTask::ClockComparison, Box::pin(compare_clocks(core()))),
+        spawn(EssentialTask::LeaderFitness, Box::pin(avoid_leading_if_unhealthy(core()))),
+        spawn(
+            EssentialTask::QuorumLossPause,
+            Box::pin(pause_without_quorum(core(), timings.clone())),
+        ),
+        spawn(EssentialTask::LeaderLog, Box::pin(log_leader_changes(core()))),
+        spawn(EssentialTask::RowWriter, repeat(RowWriter { core: core() })),
+        spawn(EssentialTask::Snapshots, Box::pin(make_snapshots(core(), timings.clone()))),
+        spawn(EssentialTask::RollbackDetection, Box::pin(run_rollback_detection(core()))),
+        spawn(EssentialTask::StateComparison, Box::pin(core().compare_states_forever())),
+        spawn(EssentialTask::HistoryComparison, Box::pin(core().compare_histories_forever())),
+        spawn(EssentialTask::ServiceRecord, Box::pin(core().keep_service_record())),
+        spawn(EssentialTask::HungDiskHandover, core().hand_over_when_disk_hangs()),
+        spawn(EssentialTask::MembershipCompletion, Box::pin(core().complete_interrupted_changes())),
+        spawn(EssentialTask::ProposalBatches, Box::pin(proposals.write_batches(core()))),
     ]
 }
 
 async fn compare_clocks(core: Arc<Core>) {
-    let mut was_ahead = false;
-    loop {
-        tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
-        let ahead_ms = core.compare_clocks().await;
+    sleep(CLOCK_CHECK_INTERVAL).await;
+    repeat(ClockComparison { core, was_ahead: false }).await;
+}
+
+struct ClockComparison {
+    core: Arc<Core>,
+    was_ahead: bool,
+}
+
+impl Periodic for ClockComparison {
+    async fn run_once(&mut self) -> Next {
+        let ahead_ms = self.core.compare_clocks().await;
         let is_ahead = ahead_ms > MAX_TIME_AHEAD_MS;
-        if is_ahead && !was_ahead {
+        if is_ahead && !self.was_ahead {
             tracing::error!(
                 ahead_ms,
                 "the cluster clock stands still until the clocks of its nodes reach it: they were \
                  wrong before. `keystead cluster reset-time` sets it back"
             );
         }
-        was_ahead = is_ahead;
+        self.was_ahead = is_ahead;
+        Next::After(CLOCK_CHECK_INTERVAL)
     }
 }
 
@@ -78,8 +104,8 @@ async fn compare_clocks(core: Arc<Core>) {
 /// if no other member can: without a leader, reads would fail too, and a member with a shorter log
 /// would never catch up.
 async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
-    loop {
-        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
+    sleep(DISK_CHECK_INTERVAL).await;
+    every(DISK_CHECK_INTERVAL, || async {
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
         let delay = UNHEALTHY_ELECTION_DELAY + core.election_grace.extra_election_time();
         let may_lead = !unfit || core.is_leader() || core.is_leader_silent_for(delay).await;
@@ -87,21 +113,22 @@ async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
         if unfit {
             core.transfer_to_healthier_member().await;
         }
+    })
+    .await;
+}
+
+struct RowWriter {
+    core: Arc<Core>,
+}
+
+impl Periodic for RowWriter {
+    async fn run_once(&mut self) -> Next {
+        match self.core.state_replacer.write_rows() {
+            Ok(()) => Next::After(ROW_WRITE_INTERVAL),
+            // The error has stopped the node.
+            Err(_) => Next::Never,
+        }
     }
-}
-
-async fn write_rows(core: Arc<Core>) {
-    while core.state_replacer.write_rows().is_ok() {
-        tokio::time::sleep(ROW_WRITE_INTERVAL).await;
-    }
-}
-
-async fn compare_states(core: Arc<Core>) {
-    core.compare_states_forever().await;
-}
-
-async fn compare_histories(core: Arc<Core>) {
-    core.compare_histories_forever().await;
 }
 
 async fn log_leader_changes(core: Arc<Core>) {
@@ -152,7 +179,7 @@ async fn make_snapshots(core: Arc<Core>, timings: Timings) {
 async fn trigger_snapshot(core: &Core) -> bool {
     // Wait for disk space, because a failure to write the snapshot would stop the node.
     while core.disk.is_full(core.clock.monotonic()) {
-        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
+        sleep(DISK_CHECK_INTERVAL).await;
     }
     core.raft.trigger().snapshot().await.is_ok()
 }

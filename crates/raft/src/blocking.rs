@@ -2,6 +2,8 @@
 
 use std::io;
 
+use keystead_background::spawn_blocking;
+
 /// Runs `call` on a blocking thread if `blocks` is set, and otherwise on the current thread.
 ///
 /// Simulated stores pass `false`, so that a simulation stays on one thread.
@@ -12,7 +14,7 @@ pub(crate) async fn run_maybe_blocking<T: Send + 'static>(
     if !blocks {
         return call();
     }
-    match tokio::task::spawn_blocking(call).await {
+    match spawn_blocking(call).await {
         Ok(result) => result,
         Err(error) => Err(io::Error::other(format!("a storage task ended: {error}"))),
     }

@@ -1,8 +1,9 @@
-//! Tracks fatal errors. The first disk failure stops the node permanently.
+//! Tracks fatal errors. The first failure of the disk or of a task stops the node permanently.
 
 use std::io;
 use std::sync::Arc;
 
+use keystead_background::TaskFailure;
 use tokio::sync::watch;
 
 /// A latch that records the first fatal error, and is never reset.
@@ -38,6 +39,12 @@ impl Health {
             tracing::error!(%reason, "the node stops");
         }
         error
+    }
+
+    /// Returns the function through which the supervisor reports the failure of a task.
+    pub(crate) fn task_latch(&self) -> impl FnOnce(TaskFailure) + Send + use<> {
+        let health = self.clone();
+        move |failure| drop(health.fail("running Raft", io::Error::other(failure)))
     }
 
     /// Runs `step` unless the node has failed. An error from `step` is recorded as fatal.

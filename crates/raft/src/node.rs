@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use keystead_background::{TaskHandle, spawn_for_request};
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Command, Outcome, View};
@@ -17,7 +18,6 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::advice::{advise_if_damaged, is_damage};
@@ -47,6 +47,7 @@ use crate::proposal_queue::ProposalQueue;
 use crate::reads::leadership::SettledLeadership;
 use crate::reads::rounds::RoundQueue;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
+use crate::runtime::supervise_tasks_of;
 use crate::time::TimeProposer;
 use crate::traits::{Clock, ConnectionPurpose, Store, Transport};
 use crate::types::TypeConfig;
@@ -97,7 +98,8 @@ pub struct Node {
     pub(crate) core: Arc<Core>,
     pub(crate) transport: Arc<dyn Transport>,
     read_consistency: ReadConsistency,
-    tasks: Vec<JoinHandle<()>>,
+    /// Dropping these cancels the tasks, which would otherwise keep `Core` alive.
+    tasks: Vec<TaskHandle>,
     state_machine_stop_signal: Mutex<Option<MachineDropSignal>>,
 }
 
@@ -147,8 +149,9 @@ impl Node {
                 election_grace: Arc::clone(&election_grace),
                 is_leader_paused: Arc::clone(&is_leader_paused),
             };
-            let started =
-                Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
+            let starting =
+                Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine);
+            let started = supervise_tasks_of(starting, health.clone()).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
             membership.get_or_init(|| raft.server_metrics());
             // Elections stay off until other members confirm that this disk was not rolled back.
@@ -209,11 +212,10 @@ impl Node {
                 member_service: OnceLock::new(),
                 health_service: OnceLock::new(),
             });
-            let (mut tasks, reads) =
-                (background::spawn(&core, &options.timings), options.read_consistency);
-            tasks.push(tokio::spawn(waiting_proposals.write_batches(Arc::clone(&core))));
+            let tasks = background::spawn(&core, waiting_proposals, &options.timings);
+            let read_consistency = options.read_consistency;
             let state_machine_stop_signal = Mutex::new(Some(ended));
-            Ok(Self { core, transport, read_consistency: reads, tasks, state_machine_stop_signal })
+            Ok(Self { core, transport, read_consistency, tasks, state_machine_stop_signal })
         })
     }
 
@@ -291,7 +293,7 @@ impl Node {
     /// Runs a read barrier in the background, so that later bounded reads need not wait.
     fn spawn_barrier(&self, deadline: Instant) {
         let view_rounds = Arc::clone(&self.core.view_rounds);
-        tokio::spawn(async move {
+        spawn_for_request(async move {
             // A failure is harmless: a request that finds no recent View runs its own barrier.
             let _ = view_rounds.wait_for_round(deadline).await;
         });
@@ -468,7 +470,7 @@ impl Node {
             }
             self.core.view_rounds.close();
             self.core.read_index_rounds.close();
-            self.abort_tasks();
+            self.tasks.iter().for_each(TaskHandle::cancel);
             let stopped = self.core.raft.shutdown().await;
             stopped.map_err(|error| io::Error::other(error.to_string()))?;
             let ended = self.state_machine_stop_signal.lock().take();
@@ -484,19 +486,6 @@ impl Node {
             })
             .await
         })
-    }
-
-    fn abort_tasks(&self) {
-        for task in &self.tasks {
-            task.abort();
-        }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // The tasks would otherwise keep `Core` alive.
-        self.abort_tasks();
     }
 }
 

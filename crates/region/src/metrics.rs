@@ -113,6 +113,10 @@ fn describe_node() {
         "keystead_health_condition",
         "Findings of this node, by condition, severity and the alert that reports them."
     );
+    describe_gauge!(
+        "keystead_task_faults",
+        "Background tasks of a node or a gateway that have failed within ten minutes, or that are late."
+    );
     describe_gauge!("keystead_keys", "Keys of all accounts, in any state.");
     describe_gauge!("keystead_cluster_version", "Version of the replicated data.");
     describe_gauge!("keystead_raft_has_leader", "1 if the node knows a leader, else 0.");

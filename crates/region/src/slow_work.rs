@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 
 use keystead_api::{Error, messages};
-use keystead_background::spawn_at_low_priority;
+use keystead_background::{spawn_at_low_priority, spawn_blocking};
 use keystead_crypto::fips;
 use keystead_types::AccountId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 
 use crate::throttle::FairSemaphore;
 

@@ -12,6 +12,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_background::{every, spawn_blocking, spawn_for_request, task_faults};
 use keystead_net::accept::next_tcp;
 use keystead_net::slots::Slots;
 use keystead_region::clock;
@@ -61,7 +62,7 @@ impl MonitoringPort {
             loop {
                 let (stream, peer) = next_tcp(&listener).await;
                 let (port, slot) = (self.clone(), slots.take(peer.ip().to_canonical()));
-                tokio::spawn(async move {
+                spawn_for_request(async move {
                     tokio::select! {
                         () = slot.taken_away() => {}
                         () = port.serve_connection(stream, peer) => {}
@@ -73,16 +74,15 @@ impl MonitoringPort {
 
     /// Refreshes the metrics at intervals, until dropped.
     pub async fn run_metrics_refresh(self: Arc<Self>) {
-        loop {
-            self.clone().refresh().await;
-            tokio::time::sleep(REFRESH_INTERVAL).await;
-        }
+        every(REFRESH_INTERVAL, || self.clone().refresh()).await;
     }
 
     /// Renders the metrics for a scrape or for the console's history. The health conditions that
     /// derive from metrics read the same text, so they need no rendering of their own.
     fn render(&self, metrics: &Metrics) -> String {
         let uptime = keystead_test_hooks::trend_uptime().unwrap_or_else(|| self.started.elapsed());
+        // This gauge does not wait for a refresh, because the task that refreshes may be at fault.
+        metrics::gauge!("keystead_task_faults").set(task_faults().len() as f64);
         let (text, readiness) = (metrics.render(), self.readiness());
         readiness.health.notes().trends.add(&text, self.started + uptime, clock::now());
         text
@@ -94,7 +94,7 @@ impl MonitoringPort {
 
     async fn refresh(self: Arc<Self>) {
         let turn = self.refresh_lock.clone().lock_owned().await;
-        let refreshing = tokio::task::spawn_blocking(move || {
+        let refreshing = spawn_blocking(move || {
             self.metrics.iter().for_each(Metrics::refresh);
             gauges::refresh(&self.readiness());
             if let Some(metrics) = &self.metrics {
@@ -102,7 +102,7 @@ impl MonitoringPort {
             }
             drop(turn);
         });
-        // This fails only while the runtime shuts down.
+        // The supervisor notices a panic. Otherwise this fails only while the runtime shuts down.
         let _ = refreshing.await;
     }
 

@@ -8,6 +8,7 @@ use futures::Stream;
 use futures::stream::unfold;
 use keystead_api::Error;
 use keystead_audit::{AuditTrail, NotRecorded};
+use keystead_background::{Next, Periodic, repeat};
 use keystead_lifecycle::seals::UnsealGate;
 use keystead_transit::Mounts;
 use keystead_types::Region;
@@ -73,6 +74,32 @@ pub enum NotReady {
     AuditFailed(#[from] NotRecorded),
     #[error("{0} is not initialised")]
     NotInitialised(Region),
+}
+
+struct ReadinessLog {
+    readiness: Arc<Readiness>,
+    /// `None` until the process has been ready.
+    was_ready: Option<bool>,
+}
+
+impl Periodic for ReadinessLog {
+    async fn run_once(&mut self) -> Next {
+        match self.readiness.check().await {
+            Err(NotReady::Draining) => return Next::Never,
+            Err(reason) if self.was_ready == Some(true) => {
+                tracing::warn!(%reason, "this node is not ready");
+                self.was_ready = Some(false);
+            }
+            Ok(()) if self.was_ready == Some(false) => {
+                tracing::info!("this node is ready again");
+                self.was_ready = Some(true);
+            }
+            Ok(()) => self.was_ready = Some(true),
+            // The process was never ready, or the failure is already logged.
+            Err(_) => {}
+        }
+        Next::After(LOG_INTERVAL)
+    }
 }
 
 impl Readiness {
@@ -214,24 +241,7 @@ impl Readiness {
 
     /// Logs when the process stops being ready and when it is ready again, until it drains.
     pub async fn log_changes(self: Arc<Self>) {
-        let mut was_ready = None;
-        loop {
-            match self.check().await {
-                Err(NotReady::Draining) => return,
-                Err(reason) if was_ready == Some(true) => {
-                    tracing::warn!(%reason, "this node is not ready");
-                    was_ready = Some(false);
-                }
-                Ok(()) if was_ready == Some(false) => {
-                    tracing::info!("this node is ready again");
-                    was_ready = Some(true);
-                }
-                Ok(()) => was_ready = Some(true),
-                // The process was never ready, or the failure is already logged.
-                Err(_) => {}
-            }
-            tokio::time::sleep(LOG_INTERVAL).await;
-        }
+        repeat(ReadinessLog { readiness: self, was_ready: None }).await;
     }
 
     /// Streams the current readiness and each change. The stream ends when the process drains, so

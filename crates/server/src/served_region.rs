@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
+use keystead_background::{Job, TaskHandle, idle};
 use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::{archive, drill, scheduled};
 use keystead_cloudtrail::{CloudTrail, DeliveryOptions};
@@ -94,45 +95,57 @@ impl ServedRegion {
         }
     }
 
-    /// Runs all background tasks of the Region, for ever.
-    pub async fn run_background_tasks(self: Arc<Self>) {
-        let Self { server, maintenance, .. } = &*self;
-        let (keyring, data_dir) = (server.keyring(), maintenance.data_dir.as_deref());
-        let issuer_keys = FileJwksStore { keyring, data_dir };
-        let backups = async {
-            let Some(schedule) = &maintenance.backups else { return };
-            scheduled::run(server, schedule).await;
-        };
-        let other_regions = async {
-            if drill::is_drill(server.node()).await {
-                tracing::info!(
-                    "this cluster is a drill: it writes no backups, no archive and no audit records \
-                     to any storage location, and talks to no other Region"
-                );
-            } else {
-                self.peer_exchange.clone().run().await;
+    /// Starts the background jobs of the Region. They run until their handles are dropped.
+    pub fn spawn_jobs(self: &Arc<Self>) -> Vec<TaskHandle> {
+        let mut jobs = vec![
+            Job::StrictArchiveSetting.spawn(self.clone(), |region| async move {
+                archive::follow_strict_setting(&region.server).await;
+            }),
+            Job::DueWork.spawn(self.clone(), |region| async move {
+                scheduler::run_due_work(&region.server).await;
+            }),
+            Job::UsageReports.spawn(self.clone(), |region| async move {
+                let interval = region.maintenance.usage_report_interval;
+                scheduler::run_usage_reports(&region.server, interval).await;
+            }),
+            Job::Erasure.spawn(self.clone(), |region| async move {
+                erasure::run_erasures(&region.server, region.maintenance.erase_within).await;
+            }),
+            Job::ExcludedOperators.spawn(self.clone(), |region| async move {
+                let data_dir = region.maintenance.data_dir.as_deref();
+                excluded_operators::keep_copy(&region.server, data_dir).await;
+            }),
+            Job::KeyStores.spawn(self.clone(), |region| async move {
+                key_stores::run(&region.server, &region.kms.key_stores).await;
+            }),
+            Job::IssuerKeys.spawn(self.clone(), Self::fetch_issuer_keys),
+            Job::RegionSenders.spawn(self.clone(), Self::send_to_other_regions),
+        ];
+        jobs.extend(self.cloudtrail.spawn_jobs());
+        if let Some(schedule) = &self.maintenance.backups {
+            jobs.extend(scheduled::spawn(&self.server, schedule));
+            if let Some(archive) = &self.maintenance.archive {
+                jobs.extend(archive::spawn_archive(&self.server, archive, schedule));
             }
-        };
-        // A task of its own, so that no other work delays a segment. It ends with this function.
-        let mut archiving = tokio::task::JoinSet::new();
-        if let Some((archive, schedule)) =
-            maintenance.archive.clone().zip(maintenance.backups.clone())
-        {
-            let server = server.clone();
-            archiving
-                .spawn(async move { archive::run_archive(&server, &archive, &schedule).await });
         }
-        tokio::join!(
-            archive::follow_strict_setting(server),
-            scheduler::run_due_work(server),
-            self.cloudtrail.clone().run(),
-            scheduler::run_usage_reports(server, maintenance.usage_report_interval),
-            erasure::run_erasures(server, maintenance.erase_within),
-            server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),
-            excluded_operators::keep_copy(server, data_dir),
-            backups,
-            key_stores::run(server, &self.kms.key_stores),
-            other_regions
-        );
+        jobs
+    }
+
+    async fn fetch_issuer_keys(self: Arc<Self>) {
+        let server = &self.server;
+        let data_dir = self.maintenance.data_dir.as_deref();
+        let store = FileJwksStore { keyring: server.keyring(), data_dir };
+        server.settings.issuers.run(server.name(), || server.view(), &store).await;
+    }
+
+    async fn send_to_other_regions(self: Arc<Self>) {
+        if drill::is_drill(self.server.node()).await {
+            tracing::info!(
+                "this cluster is a drill: it writes no backups, no archive and no audit records \
+                 to any storage location, and talks to no other Region"
+            );
+            return idle(std::future::pending()).await;
+        }
+        self.peer_exchange.clone().run().await;
     }
 }

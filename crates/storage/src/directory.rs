@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use keystead_background::spawn_blocking;
 use tokio::sync::Semaphore;
 
 use crate::driver::{Contents, Download, Driver, ListRequest, Page, ReadRequest};
@@ -39,7 +40,7 @@ impl Directory {
             Arc::clone(&self.threads).acquire_owned().await.map_err(StorageError::other)?;
         let root = self.root.clone();
         let path = path.to_owned();
-        let running = tokio::task::spawn_blocking(move || {
+        let running = spawn_blocking(move || {
             let _thread = thread;
             let own_uid = rustix::process::geteuid().as_raw();
             work(&root, &path).map_err(|error| explain(&error, &root.join(path), own_uid))

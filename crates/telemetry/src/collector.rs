@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use keystead_background::spawn_for_request;
 use keystead_net::cause::innermost_message;
 use keystead_net::{client, tls, trusted_cas};
 use opentelemetry_http::hyper::HyperClient;
@@ -74,7 +75,12 @@ impl HttpClient for CollectorClient {
     async fn send_bytes(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         request.headers_mut().extend(self.headers.clone());
         let (client, url) = (self.client.clone(), request.uri().clone());
-        let response = self.runtime.spawn(async move { client.send_bytes(request).await }).await?;
+        // The exporter calls this on a thread of its own, which has no runtime.
+        let sending = {
+            let _runtime = self.runtime.enter();
+            spawn_for_request(async move { client.send_bytes(request).await })
+        };
+        let response = sending.await?;
         let failure = match &response {
             Ok(response) if response.status().is_success() => {
                 let objection = reply::partial_success(response);

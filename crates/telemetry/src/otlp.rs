@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use keystead_background::spawn_blocking;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::MeterProvider;
 use opentelemetry::trace::TracerProvider;
@@ -13,7 +14,6 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider};
 use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
-use tokio::task::spawn_blocking;
 
 use crate::collector::{CollectorClient, CollectorError};
 use crate::plan::{Destination, OtlpSettings, Plan};

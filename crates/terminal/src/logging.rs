@@ -1,6 +1,7 @@
 //! Logging to standard error, filtered by `KEYSTEAD_LOG`.
 
 use std::io::{self, IsTerminal, Write};
+use std::panic::catch_unwind;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -29,8 +30,12 @@ struct LogWriter {
 
 impl Write for LogWriter {
     fn write(&mut self, message: &[u8]) -> io::Result<usize> {
-        let redacted = keystead_redact::redact_text(&String::from_utf8_lossy(message));
-        io::stderr().write_all(escape_log(&redacted, self.has_colours).as_bytes())?;
+        // A library owns the thread that calls this. A panic must cost one line, and not the whole log.
+        let line = catch_unwind(|| {
+            let redacted = keystead_redact::redact_text(&String::from_utf8_lossy(message));
+            escape_log(&redacted, self.has_colours)
+        });
+        io::stderr().write_all(line.unwrap_or_default().as_bytes())?;
         Ok(message.len())
     }
 
@@ -64,6 +69,7 @@ pub fn show_warning(text: &str) {
 }
 
 /// Writes the buffered log lines. They are lost if nothing reads standard error.
+#[expect(clippy::disallowed_methods, reason = "the caller waits for the end of the thread")]
 pub fn flush() {
     let Some(guard) = WRITER_GUARD.lock().take() else { return };
     // A guard that times out says so on standard output, which may be the same unread pipe.

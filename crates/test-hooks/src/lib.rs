@@ -4,6 +4,7 @@
 //! release build has none, and no feature turns them on. No other crate reads these variables.
 #![forbid(unsafe_code)]
 
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -80,4 +81,46 @@ pub fn crash_point(name: &str) {
     {
         std::process::abort();
     }
+}
+
+/// Returns the folder `KEYSTEAD_TEST_TASK_FAULTS`, whose files make tasks fail while they exist.
+#[inline]
+fn task_faults_folder() -> Option<&'static PathBuf> {
+    static FOLDER: OnceLock<Option<PathBuf>> = OnceLock::new();
+    if !ENABLED {
+        return None;
+    }
+    FOLDER.get_or_init(|| variable("KEYSTEAD_TEST_TASK_FAULTS").map(PathBuf::from)).as_ref()
+}
+
+#[inline]
+fn read_task_fault(name: &str, extension: &str) -> Option<String> {
+    std::fs::read_to_string(task_faults_folder()?.join(name).with_extension(extension)).ok()
+}
+
+/// Whether a test may make tasks fail, so that they should look for that regularly.
+#[inline]
+pub fn has_task_faults() -> bool {
+    task_faults_folder().is_some()
+}
+
+/// Panics while the file `NAME.panic` exists. The message quotes the file, as a careless one might
+/// quote a secret.
+#[inline]
+pub fn panic_point(name: &str) {
+    if let Some(contents) = read_task_fault(name, "panic") {
+        panic!("a test has asked for this panic: {contents}");
+    }
+}
+
+/// Whether the file `NAME.hang` exists.
+#[inline]
+pub fn task_hangs(name: &str) -> bool {
+    read_task_fault(name, "hang").is_some()
+}
+
+/// Returns the time in the file `NAME.seconds`, which replaces one of the supervisor's long times.
+#[inline]
+pub fn supervisor_time(name: &str) -> Option<Duration> {
+    read_task_fault(name, "seconds")?.trim().parse().ok().map(Duration::from_secs)
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const NO_EFFECT: &str = "(0, 0, None) (None, None) false\nsurvived\n";
+const NO_EFFECT: &str = "(0, 0, None) (None, None) false\n(false, false, false) None\nsurvived\n";
 
 /// Returns what the example `try_hooks` prints when the variable of each hook is set.
 fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
@@ -13,6 +13,9 @@ fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
     fs::create_dir_all(&folder).unwrap();
     let offset_file = folder.join("offset");
     fs::write(&offset_file, "5").unwrap();
+    for fault in ["Example.panic", "Example.hang", "Example.seconds"] {
+        fs::write(folder.join(fault), "7").unwrap();
+    }
     let output = Command::new(env!("CARGO"))
         .args(["run", "--offline", "--all-features", "--example=try_hooks", "--target-dir=."])
         .arg(concat!("--manifest-path=", env!("CARGO_MANIFEST_PATH")))
@@ -24,6 +27,7 @@ fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
         .env("KEYSTEAD_TEST_UNDERSTANDS", "8")
         .env("KEYSTEAD_TEST_SNAPSHOT_EVERY", "9")
         .env("KEYSTEAD_TEST_TLS_KEYS", "1")
+        .env("KEYSTEAD_TEST_TASK_FAULTS", &folder)
         .env("KEYSTEAD_CRASH_AT", "example:1")
         .output()
         .unwrap();
@@ -34,7 +38,8 @@ fn try_hooks(folder_name: &str, cargo_options: &[&str]) -> String {
 
 #[test]
 fn a_development_build_has_every_hook() {
-    assert_eq!(try_hooks("development", &[]), "(5000, 5000, Some(5s)) (Some(8), Some(9)) true\n");
+    let effects = "(5000, 5000, Some(5s)) (Some(8), Some(9)) true\n(true, true, true) Some(7s)\n";
+    assert_eq!(try_hooks("development", &[]), effects);
 }
 
 #[test]

@@ -19,6 +19,7 @@ use aws_sdk_s3::types::ObjectVersion;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, stream};
+use keystead_background::spawn_blocking;
 use keystead_storage::driver::{
     Contents, Cursor, Download, Driver, ListRequest, Page, ReadRequest, Version,
 };
@@ -239,7 +240,7 @@ fn parse_content_range(header: &str) -> Option<(u64, Option<u64>)> {
 /// Returns the header `Content-MD5`. Buckets with Object Lock need a checksum, and all stores know
 /// this one.
 async fn content_md5(contents: Contents) -> io::Result<String> {
-    let hashing = tokio::task::spawn_blocking(move || match contents {
+    let hashing = spawn_blocking(move || match contents {
         Contents::Bytes(bytes) => md5_of(&bytes[..]),
         // A file is a scheduled backup. The archive sends bytes, and must not give way.
         Contents::File { path, .. } => keystead_background::in_slices(|| md5_of(File::open(path)?)),

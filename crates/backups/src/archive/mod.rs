@@ -35,7 +35,7 @@ mod tests;
 pub use conflict::{ConflictKind, HistoryConflict};
 pub use folder::ArchiveFolder;
 pub use names::{ArchiveId, SegmentName};
-pub use node::{follow_strict_setting, run_archive, write_forever};
+pub use node::{follow_strict_setting, spawn_archive, write_forever};
 pub use reader::{ArchiveReader, ArchiveTestError};
 pub use reading::{ReadOptions, Restored, drop_superseded};
 pub use replayed::{Finding, Replayed, Stop};

@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use futures::future::select_ok;
+use keystead_background::{Job, JobInstance};
 use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
 use keystead_state::View;
@@ -133,6 +134,11 @@ impl ArchivePlace {
     /// Lets the node's reads wait until the writer has asked this place, as a witness.
     pub fn hold_reads(&self, node: &Node) {
         *self.read_hold.lock() = Some(node.hold_reads());
+    }
+
+    /// Returns the instance of a job that works on this place.
+    pub(super) fn job(&self, job: Job) -> JobInstance {
+        job.for_subject(&self.location)
     }
 
     pub(super) fn release_reads(&self) {

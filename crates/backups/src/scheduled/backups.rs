@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_atomic_file::Draft;
+use keystead_background::{every, spawn_blocking};
 use keystead_lifecycle::backup;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_storage::remove_if_exists;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failure};
@@ -187,9 +187,9 @@ fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<(
     draft.place()
 }
 
-/// Runs beside the loops, so that the ages keep growing while one of them hangs.
+/// Runs beside the other jobs, so that the ages keep growing while one of them hangs.
 pub(super) async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
-    loop {
+    every(POLL_INTERVAL, || async {
         for place in &schedule.copy_destinations {
             let status = place.status();
             if let Some(age) = status.newest_backup_age {
@@ -204,6 +204,6 @@ pub(super) async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
         if let Some(age) = ages.newest_verified {
             metrics::gauge!("keystead_backup_restored_age_seconds").set(age);
         }
-        sleep(POLL_INTERVAL).await;
-    }
+    })
+    .await;
 }

@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use keystead_background::spawn_blocking;
 use keystead_region::region::RegionServer;
 use keystead_storage::{DRAFT_SUFFIX, ErrorKind, Storage};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::folder::{POLL_INTERVAL, newest_verified_backup, report_removal_failure};

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fmt, fs, io};
 
+use keystead_background::spawn_blocking;
 use keystead_region::region::RegionServer;
 
 use super::owner::{BackupOwner, WrittenBy, file_names, read_head, warn_about_foreign_backups};
@@ -126,7 +127,7 @@ pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Resu
         return Ok(BackupAges::default());
     };
     // Use a blocking thread, because the directory may be on a file server that hangs.
-    let looking = tokio::task::spawn_blocking(move || {
+    let looking = spawn_blocking(move || {
         let age = |verified| folder.newest(verified).map(|file| file.map(|file| file.age));
         Ok(BackupAges { newest: age(false)?, newest_verified: age(true)? })
     });
@@ -139,7 +140,7 @@ pub(crate) async fn newest_verified_backup(
     schedule: &Schedule,
 ) -> Option<(BackupOwner, String)> {
     let folder = BackupDir::for_node(server, schedule)?;
-    let looking = tokio::task::spawn_blocking(move || {
+    let looking = spawn_blocking(move || {
         let newest = folder.newest(true).ok()??;
         Some((folder.owner, newest.name))
     });

@@ -10,6 +10,7 @@ use keystead_admin_api::proto::{
     ApplyDeclaredRequest, DeclaredState, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep,
     StepKind,
 };
+use keystead_background::spawn_blocking;
 use keystead_config::declared;
 use keystead_terminal::output::{self, ResultInParts, print_escaped, print_line};
 use keystead_terminal::prompt::warn;
@@ -254,7 +255,7 @@ async fn prompt(question: String) -> Result<String> {
         write!(std::io::stdout(), "{question}")?;
         std::io::stdout().flush()?;
     }
-    let answer = tokio::task::spawn_blocking(|| {
+    let answer = spawn_blocking(|| {
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).map(|_| answer)
     });

@@ -245,6 +245,7 @@ async fn run_test_restore(arguments: &RehearseArguments) -> Result<usize> {
     drop(fs::remove_dir_all(&scratch));
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
     let unfinished = scratch.clone();
+    #[expect(clippy::disallowed_methods, reason = "this only limits the time of a command")]
     std::thread::spawn(move || {
         std::thread::sleep(TEST_RESTORE_TIMEOUT);
         drop(fs::remove_dir_all(unfinished));

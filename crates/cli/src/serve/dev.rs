@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_aws_client::services::ENDPOINT_VARIABLES;
 use keystead_aws_client::{Client, Credentials, profile_folder};
+use keystead_background::EssentialTask;
 use keystead_config::{ExternalConfig, declared, parse_address};
 use keystead_crypto::bearer_token;
 use keystead_node::dev::{self, Addresses, DevConfig, DevKmip, seed};
@@ -130,7 +131,8 @@ pub async fn run(arguments: DevArguments, temporary: &mut Option<TempDir>) -> Re
             )
         };
         let link = address.ip().is_loopback().then(start).transpose()?;
-        tokio::spawn(finish_start(has_demo.then_some(root), link));
+        let greeting = finish_start(has_demo.then_some(root), link);
+        EssentialTask::DevelopmentGreeting.spawn(greeting).detach();
         Ok(())
     };
     dev::run(config, address, signals, &announce).await

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use http::Uri;
 use keystead_aws_client::transport::is_https;
+use keystead_background::{EssentialTask, Job};
 use keystead_config::parse_duration;
 use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, socket};
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
@@ -86,9 +87,12 @@ async fn serve_plugin(arguments: KmsArguments) -> Result<()> {
     monitoring.start(plugin.clone()).await;
     print_line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
     // An early probe logs configuration mistakes before an API server depends on the plugin.
-    let probed = plugin.clone();
-    tokio::spawn(async move { probed.probe().await });
-    socket::serve(listener, plugin.into_service(), signals.recv(), timeout).await
+    let _probe = Job::GatewayProbe.spawn(plugin.clone(), |plugin| async move {
+        // The plugin logs the result.
+        let _ = plugin.probe().await;
+    });
+    let serving = socket::serve(listener, plugin.into_service(), signals.recv(), timeout);
+    EssentialTask::ClientListener.run(serving).await?
 }
 
 fn client_credentials(arguments: &KmsArguments) -> Result<ClientCredentials> {

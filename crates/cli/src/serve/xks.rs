@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use keystead_background::EssentialTask;
 use keystead_gateways::monitoring::Readiness;
 use keystead_gateways::xks::{
     AllowedCallers, ClientCertificateCheck, Credentials, Kms, RefusalLog, XksApi, XksService,
@@ -121,7 +122,8 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
             }
         }
     };
-    listener.serve(front.clone(), Box::pin(stop), SHUTDOWN_GRACE).await;
+    let serving = listener.serve(front.clone(), Box::pin(stop), SHUTDOWN_GRACE);
+    EssentialTask::ClientListener.run(serving).await?;
     Ok(())
 }
 

@@ -12,9 +12,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_audit_store::{DISORDER_SECONDS, LogName, Position, Record, Span, Store};
+use keystead_background::{Next, Periodic, repeat};
 use keystead_crypto::material::KeyMaterial;
 use keystead_region::clock;
 use keystead_state::proto::{DeliveryRecord, ReportDelivery, command};
@@ -22,7 +24,7 @@ use keystead_storage::Storage;
 use keystead_types::{AccountId, UnixMillis};
 use metrics::{counter, gauge};
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::keys;
 use crate::service::{CloudTrail, DeliveryOptions, lock};
@@ -57,6 +59,35 @@ struct Delivery<'a> {
     state: State,
 }
 
+struct Deliverer {
+    service: Arc<CloudTrail>,
+    interval: Duration,
+    /// The trails of former members whose records this node has appended to its own.
+    orphans: BTreeSet<String>,
+}
+
+impl Periodic for Deliverer {
+    async fn run_once(&mut self) -> Next {
+        let service = &self.service;
+        let appended = service.append_orphans(&mut self.orphans).await;
+        let mut result = service.deliver_once().await;
+        if let Ok(false) = result {
+            result = service.confirm_orphans(&self.orphans).await.and(appended).map(|()| false);
+        }
+        let failure = result.as_ref().err().map(ToString::to_string);
+        let previous = std::mem::replace(&mut *lock(&service.delivery_failure), failure);
+        if let (Err(error), None) = (&result, previous) {
+            tracing::warn!(%error, "cannot deliver the audit trail; the node tries again");
+        }
+        gauge!("keystead_audit_delivery_failing").set(u8::from(result.is_err()));
+        Next::After(match result {
+            Ok(true) => MIN_INTERVAL,
+            Ok(false) => self.interval,
+            Err(_) => self.interval.min(MAX_RETRY_DELAY),
+        })
+    }
+}
+
 impl CloudTrail {
     pub fn delivers(&self) -> bool {
         self.delivery.is_some()
@@ -67,28 +98,8 @@ impl CloudTrail {
         lock(&self.delivery_failure).clone()
     }
 
-    pub(crate) async fn run_delivery(&self) {
-        let Some(options) = &self.delivery else { return };
-        let mut orphans = BTreeSet::new();
-        loop {
-            let appended = self.append_orphans(&mut orphans).await;
-            let mut result = self.deliver_once().await;
-            if let Ok(false) = result {
-                result = self.confirm_orphans(&orphans).await.and(appended).map(|()| false);
-            }
-            let failure = result.as_ref().err().map(ToString::to_string);
-            let previous = std::mem::replace(&mut *lock(&self.delivery_failure), failure);
-            if let (Err(error), None) = (&result, previous) {
-                tracing::warn!(%error, "cannot deliver the audit trail; the node tries again");
-            }
-            gauge!("keystead_audit_delivery_failing").set(u8::from(result.is_err()));
-            sleep(match result {
-                Ok(true) => MIN_INTERVAL,
-                Ok(false) => options.interval,
-                Err(_) => options.interval.min(MAX_RETRY_DELAY),
-            })
-            .await;
-        }
+    pub(crate) async fn run_delivery(self: Arc<Self>, interval: Duration) {
+        repeat(Deliverer { service: self, interval, orphans: BTreeSet::new() }).await;
     }
 
     /// Delivers the last records, before the node stops or leaves.

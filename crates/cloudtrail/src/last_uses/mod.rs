@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use keystead_audit_store::{Gap, LogName, Store};
+use keystead_background::spawn_blocking;
 use keystead_raft::MemberStatus;
 use keystead_region::use_source::{UseGap, UseGaps, UseSource, UsesOf};
 use keystead_region::uses::IdentityUseTracker;
@@ -136,7 +137,7 @@ impl CloudTrail {
     /// A change uses an access key or a role too, and its record is not among those of requests.
     async fn track_waiting_changes(self: &Arc<Self>) {
         let this = self.clone();
-        let tracking = tokio::task::spawn_blocking(move || {
+        let tracking = spawn_blocking(move || {
             let mut tracked = lock(&this.last_tracked_change);
             let view = this.region.view();
             let last = view.audit().last_change();

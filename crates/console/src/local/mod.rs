@@ -13,6 +13,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_background::spawn_for_request;
 use keystead_cluster_client::Backend;
 use keystead_net::accept::next_tcp;
 use tokio::net::TcpListener;
@@ -58,12 +59,13 @@ impl Console {
             while let Ok(slot) = slots.clone().acquire_owned().await {
                 let (stream, _) = next_tcp(&console.listener).await;
                 let console = console.clone();
-                tokio::spawn(async move {
+                spawn_for_request(async move {
                     let service = service_fn(|request| async {
                         // A change of two calls must not stop between them when the browser gives up.
                         let console = console.clone();
                         let mut response =
-                            tokio::spawn(async move { console.respond(request).await }).await?;
+                            spawn_for_request(async move { console.respond(request).await })
+                                .await?;
                         add_security_headers(response.headers_mut());
                         Ok::<_, JoinError>(response)
                     });

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_background::spawn_for_request;
 use keystead_sign_in::{Cause, Failure, Provider};
 use tokio::sync::Mutex;
 
@@ -33,7 +34,7 @@ impl ProviderCache {
         let (application, scope) = (settings.application.clone(), settings.scope.clone());
         let redirect_uri = settings.url.redirect_uri();
         // As a task, it keeps its result even if the visitor hangs up.
-        let check = tokio::spawn(async move {
+        let check = spawn_for_request(async move {
             let checked = async {
                 let provider = Provider::discover(application).await?;
                 let age = known.redirect_passed_at.map(|at| at.elapsed());

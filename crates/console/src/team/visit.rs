@@ -2,6 +2,7 @@
 
 use http::{Method, StatusCode};
 use keystead_aws_client::error_code;
+use keystead_background::spawn_for_request;
 use keystead_cluster_client::{AccountAccess, Backend};
 use keystead_review_api::{Caller, GetCaller};
 use keystead_sign_in::{Cause, Cluster, Failure};
@@ -136,7 +137,7 @@ async fn show_page(
         (answer, site.take_notice())
     };
     // A change of two calls must not stop between them when the browser gives up.
-    let done = if is_get { Ok(work.await) } else { tokio::spawn(work).await };
+    let done = if is_get { Ok(work.await) } else { spawn_for_request(work).await };
     let Ok((answer, notice)) = done else {
         let advice = "Look whether the change took effect.";
         let message = Message { title: "The console has stopped", advice, ..Message::default() };

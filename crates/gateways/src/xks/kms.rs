@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use keystead_aws_client::endpoints::{self, Origin, Unconfirmed};
 use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::{ServiceError, error_code};
+use keystead_background::{Job, Next, Periodic, repeat};
 use keystead_xks::ErrorName;
 use serde_json::Value;
 use tokio::sync::Mutex;
@@ -93,7 +94,9 @@ impl OneEndpoint {
         let is_final = first.as_ref().is_ok_and(|first| first.endpoint.origin != Origin::Fallback);
         let connection = Arc::new(Mutex::new(first));
         if !is_final {
-            tokio::spawn(move_to_endpoint_of_profile(Arc::downgrade(&connection)));
+            Job::EndpointChoice
+                .spawn(Arc::downgrade(&connection), move_to_endpoint_of_profile)
+                .detach();
         }
         Ok(Self { connection })
     }
@@ -129,24 +132,30 @@ impl OneEndpoint {
 /// Repeats the choice of the endpoint until the profile's passes its check. Requests do not wait
 /// for this, because a check can take longer than they may.
 async fn move_to_endpoint_of_profile(current: Weak<CurrentConnection>) {
-    let mut pause = FIRST_PAUSE;
-    loop {
-        tokio::time::sleep(pause).await;
-        pause = LONGEST_PAUSE.min(pause * 2);
-        let Some(current) = current.upgrade() else { return };
+    tokio::time::sleep(FIRST_PAUSE).await;
+    repeat(EndpointChoice { current, pause: FIRST_PAUSE }).await;
+}
+
+struct EndpointChoice {
+    current: Weak<CurrentConnection>,
+    pause: Duration,
+}
+
+impl Periodic for EndpointChoice {
+    async fn run_once(&mut self) -> Next {
+        self.pause = LONGEST_PAUSE.min(self.pause * 2);
+        let Some(current) = self.current.upgrade() else { return Next::Never };
         let is_connected = current.lock().await.is_ok();
         let next = match endpoints::of_kms(None).await {
             Ok(found) if !is_connected || found.origin != Origin::Fallback => {
                 Connection::new(found).await
             }
             Err(error) if !is_connected => Err(error),
-            _ => continue,
+            _ => return Next::After(self.pause),
         };
         let is_final = next.as_ref().is_ok_and(|next| next.endpoint.origin != Origin::Fallback);
         *current.lock().await = next;
-        if is_final {
-            return;
-        }
+        if is_final { Next::Never } else { Next::After(self.pause) }
     }
 }
 

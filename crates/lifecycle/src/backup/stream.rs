@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::Stream;
 use futures::stream::unfold;
+use keystead_background::spawn_blocking;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use tokio::sync::mpsc::{Sender, channel};
@@ -28,7 +29,7 @@ pub(crate) fn stream_output(
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl Stream<Item = io::Result<Vec<u8>>> + Send {
     let (parts, received) = channel(MAX_QUEUED_CHUNKS);
-    let writing = tokio::task::spawn_blocking(move || {
+    let writing = spawn_blocking(move || {
         if let Err(error) = write(&mut ChunkWriter(parts.clone())) {
             // Sending fails only if the operator has disconnected.
             let _ = parts.blocking_send(Err(error));

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
+use keystead_background::{Job, Next, Periodic, every, idle, repeat};
 use keystead_raft::MembershipStatus;
 use keystead_raft::peer::{NodeTlsIdentity, resolve_addresses};
 use keystead_raft::traits::NoAnswer;
@@ -67,14 +68,12 @@ pub fn enrol_until_removed<'a>(
     Box::pin(async move {
         let staying = async {
             become_member(region, enrolment.learner, seeds).await;
-            while !region.node().was_removed(&resolve_addresses(seeds).await).await {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
+            repeat(RemovalWatch { region, seeds }).await;
         };
         tokio::select! {
             () = staying => {}
-            () = call_all_members(region) => {}
-            () = check_addresses(region, enrolment, seeds) => {}
+            () = Job::MemberCalls.run(|| call_all_members(region)) => {}
+            () = Job::AddressCheck.run(|| check_addresses(region, enrolment, seeds)) => {}
         }
         // The other side of a fork never knew this node, and must not get it as a new member.
         if region.node().fork().is_some() {
@@ -87,22 +86,36 @@ pub fn enrol_until_removed<'a>(
     })
 }
 
+/// Ends when the node was removed.
+struct RemovalWatch<'a> {
+    region: &'a RegionServer,
+    seeds: &'a [String],
+}
+
+impl Periodic for RemovalWatch<'_> {
+    async fn run_once(&mut self) -> Next {
+        let was_removed =
+            self.region.node().was_removed(&resolve_addresses(self.seeds).await).await;
+        if was_removed { Next::Never } else { Next::After(POLL_INTERVAL) }
+    }
+}
+
 async fn check_addresses(region: &RegionServer, enrolment: &Enrolment, seeds: &[String]) {
-    loop {
+    every(POLL_INTERVAL, || async {
         let faults = AddressFaults::find(region.node(), seeds).await;
         faults.log_new(&enrolment.address_faults());
         enrolment.address_faults.store(faults.into());
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    })
+    .await;
 }
 
 /// Stays connected to all members, so that each knows this node's IP address without DNS. Raft alone
 /// would not connect one follower to another.
 async fn call_all_members(region: &RegionServer) {
-    loop {
+    every(CALL_INTERVAL, || async {
         region.node().member_infos().await;
-        tokio::time::sleep(CALL_INTERVAL).await;
-    }
+    })
+    .await;
 }
 
 /// On a sole voter, asks the seeds if its disk was rolled back to before other members joined.
@@ -158,6 +171,7 @@ async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
                 }
             }
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        // The node waits for a leader, or for its own log to catch up.
+        idle(tokio::time::sleep(RETRY_INTERVAL)).await;
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, repeat, spawn_blocking};
 use keystead_raft::MemberClaim;
 use keystead_raft::peer::{ClusterIdentity, IdentityError, NodeTlsIdentity};
 use keystead_region::clock;
@@ -149,31 +150,45 @@ pub fn run_renewals<'a>(
     identity: &'a NodeTlsIdentity,
     data_dir: &'a Path,
 ) -> BoxFuture<'a, ()> {
-    Box::pin(async move {
-        let (mut renewed, mut step, mut last_logged) = (None, None, String::new());
-        loop {
-            // Use the wall clock, because other nodes validate the certificate against it.
-            let now = clock::now();
-            let due =
-                renewed.is_none_or(|at: UnixMillis| at.plus(RENEW_AFTER_MS) <= now || now < at);
-            let current = region.view().ca().map(|authority| authority.ca_rotation_step);
-            if due || step != current {
-                match renew_certificate(region, identity, data_dir).await {
-                    Ok(IssuedBy::Cluster) => (renewed, step) = (Some(now), current),
-                    // The operator can replace the files at any time.
-                    Ok(IssuedBy::Operator) => renewed = None,
-                    // A node that has just joined receives the CA with the state, within seconds.
-                    Err(IdentityFileError::CreateCertificate(CaError::Missing)) => {}
-                    Err(error) if error.to_string() == last_logged => {}
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot renew the certificate of this node");
-                        last_logged = error.to_string();
-                    }
+    let last_logged = String::new();
+    repeat(Renewer { region, identity, data_dir, renewed_at: None, step: None, last_logged })
+}
+
+struct Renewer<'a> {
+    region: &'a RegionServer,
+    identity: &'a NodeTlsIdentity,
+    data_dir: &'a Path,
+    renewed_at: Option<UnixMillis>,
+    /// The step of the CA rotation at the last renewal.
+    step: Option<u64>,
+    last_logged: String,
+}
+
+impl Periodic for Renewer<'_> {
+    async fn run_once(&mut self) -> Next {
+        // Use the wall clock, because other nodes validate the certificate against it.
+        let now = clock::now();
+        let is_due = self.renewed_at.is_none_or(|at| at.plus(RENEW_AFTER_MS) <= now || now < at);
+        let step = self.region.view().ca().map(|authority| authority.ca_rotation_step);
+        if is_due || self.step != step {
+            match renew_certificate(self.region, self.identity, self.data_dir).await {
+                Ok(IssuedBy::Cluster) => {
+                    self.renewed_at = Some(now);
+                    self.step = step;
+                }
+                // The operator can replace the files at any time.
+                Ok(IssuedBy::Operator) => self.renewed_at = None,
+                // A node that has just joined receives the CA with the state, within seconds.
+                Err(IdentityFileError::CreateCertificate(CaError::Missing)) => {}
+                Err(error) if error.to_string() == self.last_logged => {}
+                Err(error) => {
+                    tracing::warn!(%error, "cannot renew the certificate of this node");
+                    self.last_logged = error.to_string();
                 }
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
-    })
+        Next::After(POLL_INTERVAL)
+    }
 }
 
 pub(super) enum IssuedBy {
@@ -208,7 +223,7 @@ pub(super) async fn renew_certificate(
     let authorities: Vec<Vec<u8>> = stored.trusted_cas().iter().map(|one| one.to_vec()).collect();
     let folder = data_dir.to_owned();
     // On a slow disk, the syncs would hold up a thread that heartbeats need.
-    let storing = tokio::task::spawn_blocking(move || {
+    let storing = spawn_blocking(move || {
         let authorities: Vec<&[u8]> = authorities.iter().map(Vec::as_slice).collect();
         credentials.store(&folder, &certificate, &authorities)
     });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_background::every;
 use keystead_region::region::RegionServer;
 use keystead_state::SETUP_VERSION;
 use keystead_state::proto::command::Operation;
@@ -15,7 +16,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs for ever. `settings` are those of this node that members should share.
 pub async fn keep_machine_recorded(region: Arc<RegionServer>, settings: BTreeMap<String, String>) {
-    loop {
+    every(POLL_INTERVAL, || async {
         // The barrier keeps a node that lags from reporting an old list of members.
         if due_report(&region, &settings).is_some()
             && region.node().strict_barrier(Instant::now() + BARRIER_TIMEOUT).await.is_ok()
@@ -24,8 +25,8 @@ pub async fn keep_machine_recorded(region: Arc<RegionServer>, settings: BTreeMap
             // After an error, the next round tries again.
             let _ = region.propose_system(Operation::RecordMachine(report)).await;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    })
+    .await;
 }
 
 /// A drill reports nothing, so that it still shows the setup of the real cluster.

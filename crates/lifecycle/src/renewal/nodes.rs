@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use keystead_audit::{Event, Parameters};
+use keystead_background::{Next, Periodic, repeat};
 use keystead_net::certificate_facts::{CertificateFacts, KIT_NODE_CA, machine_time};
 use keystead_net::tls::ServedChain;
 use keystead_net::validity::Validity;
@@ -56,6 +57,23 @@ pub fn served_file(installed: &Path, data_dir: &Path) -> PathBuf {
     let file = data_dir.join(RENEWED_FILE);
     let (old, new) = (CertificateFacts::from_file(installed), CertificateFacts::from_file(&file));
     if supersedes(&new, &old, machine_time()) { file } else { installed.to_owned() }
+}
+
+struct Renewer<'a> {
+    renewal: &'a NodeRenewal,
+    region: &'a RegionServer,
+    enrolment: &'a Enrolment,
+    rounds: Rounds,
+}
+
+impl Periodic for Renewer<'_> {
+    async fn run_once(&mut self) -> Next {
+        if self.renewal.listeners.is_empty() || self.enrolment.was_removed() {
+            return Next::Never;
+        }
+        let result = self.renewal.check(self.region, machine_time()).await;
+        self.rounds.end(result)
+    }
 }
 
 impl NodeRenewal {
@@ -107,11 +125,7 @@ impl NodeRenewal {
     }
 
     pub async fn run(&self, region: &RegionServer, enrolment: &Enrolment) {
-        let mut rounds = Rounds::default();
-        while !self.listeners.is_empty() && !enrolment.was_removed() {
-            let result = self.check(region, machine_time()).await;
-            rounds.end(result).await;
-        }
+        repeat(Renewer { renewal: self, region, enrolment, rounds: Rounds::default() }).await;
     }
 
     pub(super) async fn check(

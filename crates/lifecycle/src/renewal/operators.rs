@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 
+use keystead_background::{Next, Periodic, repeat};
 use keystead_net::certificate_facts::{
     CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER, machine_time,
 };
@@ -51,6 +52,22 @@ pub fn expiry_of(name: &str, is_reader: bool, certificate: &CertificateFacts) ->
         is_from_kit: stems_from_kit(certificate),
         begins_ms: certificate.begins.0,
         expires_ms: certificate.expires.0,
+    }
+}
+
+struct Updater<'a> {
+    trust: &'a OperatorTrust,
+    region: &'a RegionServer,
+    /// What the file of the copy has.
+    saved: RenewalRecord,
+    rounds: Rounds,
+}
+
+impl Periodic for Updater<'_> {
+    async fn run_once(&mut self) -> Next {
+        let copied = self.trust.update_copy(self.region, &mut self.saved).await;
+        let proposed = self.trust.update_state(self.region).await;
+        self.rounds.end(copied.and(proposed))
     }
 }
 
@@ -167,12 +184,8 @@ impl OperatorTrust {
 
     /// Keeps the copy, the issuer and the operators' expiries up to date, for ever.
     pub async fn run(&self, region: &RegionServer) {
-        let (mut rounds, mut saved) = (Rounds::default(), self.copy_at_start.clone());
-        loop {
-            let copied = self.update_copy(region, &mut saved).await;
-            let proposed = self.update_state(region).await;
-            rounds.end(copied.and(proposed)).await;
-        }
+        let saved = self.copy_at_start.clone();
+        repeat(Updater { trust: self, region, saved, rounds: Rounds::default() }).await;
     }
 
     pub(super) async fn update_copy(

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use keystead_background::{Next, spawn_blocking};
 use keystead_net::certificate_facts::CertificateFacts;
 use keystead_state::proto::ChangeRenewal;
 use keystead_state::proto::change_renewal::Change;
@@ -47,14 +48,12 @@ pub fn operation(change: Change) -> Operation {
 /// On a slow disk, the sync would hold up a thread that heartbeats need.
 pub(super) async fn save(path: PathBuf, contents: Vec<u8>) -> Result<(), RenewalError> {
     let target = path.clone();
-    let written =
-        tokio::task::spawn_blocking(move || keystead_atomic_file::replace(&target, &contents))
-            .await;
+    let written = spawn_blocking(move || keystead_atomic_file::replace(&target, &contents)).await;
     let written = written.unwrap_or_else(|error| Err(error.into()));
     written.map_err(|cause| RenewalError::Io { path, cause })
 }
 
-/// Paces a loop, and logs a failure once if it lasts. An election makes single rounds fail.
+/// Paces periodic work, and logs a failure once if it lasts. An election makes single rounds fail.
 #[derive(Default)]
 pub(super) struct Rounds {
     failures: u64,
@@ -63,13 +62,13 @@ pub(super) struct Rounds {
 impl Rounds {
     const FAILURES_BEFORE_WARNING: u64 = 10;
 
-    pub(super) async fn end(&mut self, result: Result<(), RenewalError>) {
+    pub(super) fn end(&mut self, result: Result<(), RenewalError>) -> Next {
         self.failures = if result.is_ok() { 0 } else { self.failures + 1 };
         if let Err(error) = result
             && self.failures == Self::FAILURES_BEFORE_WARNING
         {
             tracing::warn!(%error, "the renewal of certificates keeps failing");
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        Next::After(CHECK_INTERVAL)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use keystead_background::spawn_blocking;
 use keystead_crypto::fips;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file, passphrase};
@@ -52,9 +53,7 @@ pub async fn add_seal(
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let roots = server.view().wrapped_root_keys().to_vec();
-    let made =
-        tokio::task::spawn_blocking(fips::carry(move || create_seal(new, &roots, &automatic)))
-            .await;
+    let made = spawn_blocking(fips::carry(move || create_seal(new, &roots, &automatic))).await;
     let (seal, shares) = made??;
     if server.view().wrapped_root_keys().iter().any(|root| seal.matches(root)) {
         return Err(SealChangeError::SealExists(seal.id().to_owned()));
@@ -140,7 +139,7 @@ pub fn unverified_remaining_seals(
 /// Returns the seals of those files that can be read.
 pub async fn read_seal_files(paths: Vec<PathBuf>) -> Vec<Seal> {
     let read = move || paths.iter().filter_map(|path| file::open(path).ok()).collect();
-    tokio::task::spawn_blocking(read).await.unwrap_or_default()
+    spawn_blocking(read).await.unwrap_or_default()
 }
 
 /// Removes seals. At least one remaining seal must be open on this node, a passphrase or shares.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use futures::future::BoxFuture;
+use keystead_background::spawn_blocking;
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::region::ReceiverKeys;
 use keystead_crypto::seal::{self, Seal, SealError, SealKind, WrappedRootKey};
@@ -175,7 +176,7 @@ impl UnsealGate {
         let (automatic, roots) = (self.automatic_seals.clone(), roots.to_vec());
         let opening = move || first_working_seal(&automatic, &roots, cluster);
         Box::pin(async move {
-            let opened = tokio::task::spawn_blocking(opening).await;
+            let opened = spawn_blocking(opening).await;
             opened.unwrap_or_else(|error| Err(SealError::External(error.to_string())))
         })
     }

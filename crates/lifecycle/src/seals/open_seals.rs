@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, idle, repeat, spawn_blocking};
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
@@ -27,23 +28,48 @@ pub fn keep_seals_open(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !server.view().is_initialised() {
-            sleep(STARTUP_POLL_INTERVAL).await;
+            idle(sleep(STARTUP_POLL_INTERVAL)).await;
         }
-        let (mut missed, mut wait, mut due) = (Vec::new(), INITIAL_RETRY_DELAY, Instant::now());
-        let mut usable = None;
-        loop {
-            report_usable_seals(&server, &automatic, &mut usable).await;
-            let closed = closed_seals(&server);
-            let changed = closed != missed;
-            if !closed.is_empty() && (changed || due <= Instant::now()) {
-                wait = if changed { INITIAL_RETRY_DELAY } else { MAX_RETRY_DELAY.min(wait * 2) };
-                due = Instant::now() + wait;
-                try_open_seals(&server, automatic.clone(), closed, changed).await;
-                missed = closed_seals(&server);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        let opener = SealOpener {
+            server,
+            automatic,
+            usable: None,
+            missed: Vec::new(),
+            retry_delay: INITIAL_RETRY_DELAY,
+            retry_at: Instant::now(),
+        };
+        repeat(opener).await;
     })
+}
+
+struct SealOpener {
+    server: Arc<RegionServer>,
+    automatic: AutomaticSeals,
+    /// The number of usable seals that was last reported.
+    usable: Option<usize>,
+    /// The seals that the last attempt has left closed.
+    missed: Vec<WrappedRootKey>,
+    retry_delay: Duration,
+    retry_at: Instant,
+}
+
+impl Periodic for SealOpener {
+    async fn run_once(&mut self) -> Next {
+        report_usable_seals(&self.server, &self.automatic, &mut self.usable).await;
+        let closed = closed_seals(&self.server);
+        let changed = closed != self.missed;
+        if !closed.is_empty() && (changed || self.retry_at <= Instant::now()) {
+            self.retry_delay = if changed {
+                INITIAL_RETRY_DELAY
+            } else {
+                MAX_RETRY_DELAY.min(self.retry_delay * 2)
+            };
+            self.retry_at = Instant::now() + self.retry_delay;
+            try_open_seals(&self.server, self.automatic.clone(), closed, changed).await;
+            self.missed = closed_seals(&self.server);
+        }
+        Next::After(POLL_INTERVAL)
+    }
 }
 
 /// Publishes a metric of how many automatic seals this node could restart with. Logs an error when
@@ -61,7 +87,7 @@ async fn report_usable_seals(
     };
     let kept = roots.iter().filter(kept).count();
     let automatic = automatic.clone();
-    let files = tokio::task::spawn_blocking(move || automatic.count_usable_files(&roots)).await;
+    let files = spawn_blocking(move || automatic.count_usable_files(&roots)).await;
     let now = kept + files.unwrap_or_default();
     metrics::set_automatic_seals(now);
     if now == 0 && last.is_some_and(|last| last > 0) {
@@ -87,7 +113,7 @@ async fn try_open_seals(
     closed: Vec<WrappedRootKey>,
     log_failures: bool,
 ) {
-    let opening = tokio::task::spawn_blocking(move || automatic.open_with_errors(&closed));
+    let opening = spawn_blocking(move || automatic.open_with_errors(&closed));
     let (seals, failures) = opening.await.unwrap_or_default();
     server.keyring().add_open_seals(seals);
     if log_failures && !failures.is_empty() {

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_background::spawn_blocking;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, passphrase};
@@ -48,9 +49,7 @@ pub async fn prepare_root_key(
     let holders = manual.holders.clone();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(fips::carry(move || {
-        choose_next_seals(&roots, manual, &automatic)
-    }));
+    let made = spawn_blocking(fips::carry(move || choose_next_seals(&roots, manual, &automatic)));
     let NextSeals { seals, shares, unopened_seal_ids, open_errors } = made.await??;
     let (members, root) =
         (member_names(server), Arc::new(server.keyring().generate_next_root_key()?));

@@ -115,7 +115,7 @@ async fn new_certificate_is_served_only_once_its_key_matches() {
     let (old, new) = (new_cert_and_key(), new_cert_and_key());
     let folder = CertDir::new(&old);
     let identity = folder.load().unwrap();
-    let watching = tokio::spawn(identity.watch());
+    let _watching = identity.watch();
     let tls13: &[_] = &[&version::TLS13];
 
     fs::write(folder.cert_path(), &new.cert_pem).unwrap();
@@ -133,7 +133,6 @@ async fn new_certificate_is_served_only_once_its_key_matches() {
     fs::remove_file(folder.cert_path()).unwrap();
     tokio::time::sleep(WATCH_INTERVAL * 3).await;
     connect(&identity, &new, tls13).await.expect("a missing file changes nothing");
-    watching.abort();
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,7 +140,7 @@ async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
     let (old, new) = (new_cert_and_key(), new_cert_and_key());
     let folder = CertDir::new(&old);
     let identity = folder.load().unwrap();
-    let watching = tokio::spawn(identity.watch());
+    let _watching = identity.watch();
     fs::write(folder.cert_path(), &new.cert_pem).unwrap();
     tokio::time::sleep(WATCH_INTERVAL * 3).await;
 
@@ -157,7 +156,6 @@ async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
     assert_eq!(CertAndKeyMetadata::read(&folder.cert_path(), &folder.key_path()), before);
     tokio::time::sleep(WATCH_INTERVAL * 3).await;
     connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
-    watching.abort();
 }
 
 #[test]

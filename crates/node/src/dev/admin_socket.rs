@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_admin::AdminSocket;
+use keystead_background::EssentialTask;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
@@ -30,7 +31,7 @@ pub(super) async fn start(
 ) -> Result<()> {
     let path = folder.join(AdminSocket::FILE_NAME);
     let mut socket = AdminSocket::bind(&path).await?;
-    tokio::spawn(async move {
+    let task = EssentialTask::AdminSocket.spawn(async move {
         loop {
             let current = states.borrow_and_update().clone();
             let (readiness, audit) = (current.running.readiness.clone(), current.audit.clone());
@@ -46,5 +47,6 @@ pub(super) async fn start(
             };
         }
     });
+    task.detach();
     Ok(())
 }

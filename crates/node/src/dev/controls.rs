@@ -10,6 +10,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use keystead_audit::RecentEvents;
+use keystead_background::spawn_for_request;
 use keystead_net::body::RequestBody;
 use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{Body, ResponseFuture, Service, TlsSession};
@@ -111,7 +112,7 @@ async fn handle_emulator_request(
 
 /// Resets the node. A separate task finishes that even if the caller disconnects.
 async fn reset(node: Arc<DevNode>) -> Result<(), Response<Body>> {
-    let done = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
+    let done = spawn_for_request(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
     done.map_err(|error| error_response(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")))
 }
 

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use keystead_background::EssentialTask;
 use keystead_net::listener::Listener;
 use keystead_net::stream_listener::StreamListener;
 use keystead_region::accounts::NewAccount;
@@ -93,7 +94,10 @@ pub async fn run(
             let service = KmipService::new(first.account, move || {
                 own_node.current_state().running.front.clone()
             });
-            listener.serve(Arc::new(service), Box::pin(stopping.cancelled()), SHUTDOWN_GRACE).await;
+            let stop = Box::pin(stopping.cancelled());
+            let serving = listener.serve(Arc::new(service), stop, SHUTDOWN_GRACE);
+            // After a failure, the listener of the clients stops too, and reports it.
+            let _ = EssentialTask::KmipListener.run(serving).await;
         };
         let (running, guard) = (node.state.subscribe(), stopping.clone().drop_guard());
         let clients = serve::serve_until_stopped(

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::BoxFuture;
 use keystead_admin_api::proto::DeclaredState;
 use keystead_audit::{LossyStderr, RecentEvents};
+use keystead_background::TaskHandle;
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
@@ -19,7 +20,6 @@ use keystead_server::{RegionOptions, RegionSource, ServedRegion};
 use keystead_types::Region;
 use tempfile::TempDir;
 use tokio::sync::Mutex;
-use tokio::task::JoinSet;
 
 use super::directory::{self, SEAL_FILE};
 use super::kmip::DevKmip;
@@ -77,8 +77,8 @@ pub struct RegionSet {
 #[derive(Default)]
 struct Started {
     regions: Vec<Arc<ServedRegion>>,
-    /// The background tasks of the Regions that requests have started.
-    tasks: JoinSet<()>,
+    /// The background jobs of the Regions that requests have started.
+    jobs: Vec<TaskHandle>,
     has_stopped: bool,
 }
 
@@ -116,7 +116,7 @@ impl RegionSet {
     pub async fn stop_later_regions(&self) -> Result<()> {
         let mut started = self.started.lock().await;
         started.has_stopped = true;
-        started.tasks.abort_all();
+        started.jobs.clear();
         serve::shut_down(&std::mem::take(&mut started.regions), Ok(())).await
     }
 
@@ -132,7 +132,7 @@ impl RegionSet {
             directory::refuse_server_directory(folder, std::slice::from_ref(name))?;
         }
         let region = self.start_region(name, false).await?;
-        started.tasks.spawn(region.clone().run_background_tasks());
+        started.jobs.extend(region.spawn_jobs());
         started.regions.push(region.clone());
         Ok(Some(region))
     }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, repeat};
 use keystead_types::NodeId;
 use tokio::time::{sleep, timeout};
 
@@ -15,26 +17,36 @@ pub const HUNG_DISK_AFTER: Duration = Duration::from_secs(10);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Core {
-    pub(crate) async fn hand_over_when_disk_hangs(self: Arc<Self>) {
-        loop {
-            let last_index = self.matched_index(self.node_id);
-            sleep(CHECK_INTERVAL).await;
-            let Some(term) = self.term_led_with_hung_disk() else { continue };
-            let Some(heir) = self.choose_heir(last_index) else { continue };
-            tracing::warn!(node = %heir, "the disk of this leader hangs, so it hands over");
-            let leader = self.id_and_name(self.node_id);
-            // A handover changes no member and no data, so it goes on without its record.
-            let recording = self.healer.record(HealingAct::HandOver { leader, term });
-            if let Ok(Err(error)) = timeout(RECORD_TIMEOUT, recording).await {
-                tracing::error!(%error, "an event is not in the audit trail");
-            }
-            // This node cannot store the next vote, so it will not see the end of the transfer.
-            if self.raft.trigger().transfer_leader(heir.0).await.is_err() {
-                return;
-            }
-            sleep(HUNG_DISK_AFTER).await;
+struct DiskWatch {
+    core: Arc<Core>,
+}
+
+impl Periodic for DiskWatch {
+    async fn run_once(&mut self) -> Next {
+        let core = &self.core;
+        // An heir needs only the entries that the leader had stored a moment ago.
+        let last_index = core.matched_index(core.node_id);
+        sleep(CHECK_INTERVAL).await;
+        let Some(term) = core.term_led_with_hung_disk() else { return Next::Now };
+        let Some(heir) = core.choose_heir(last_index) else { return Next::Now };
+        tracing::warn!(node = %heir, "the disk of this leader hangs, so it hands over");
+        let leader = core.id_and_name(core.node_id);
+        // A handover changes no member and no data, so it goes on without its record.
+        let recording = core.healer.record(HealingAct::HandOver { leader, term });
+        if let Ok(Err(error)) = timeout(RECORD_TIMEOUT, recording).await {
+            tracing::error!(%error, "an event is not in the audit trail");
         }
+        // This node cannot store the next vote, so it will not see the end of the transfer.
+        match core.raft.trigger().transfer_leader(heir.0).await {
+            Ok(()) => Next::After(HUNG_DISK_AFTER),
+            Err(_) => Next::Never,
+        }
+    }
+}
+
+impl Core {
+    pub(crate) fn hand_over_when_disk_hangs(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        repeat(DiskWatch { core: self })
     }
 
     fn term_led_with_hung_disk(&self) -> Option<u64> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use keystead_background::every;
 use keystead_types::NodeId;
 use openraft::ChangeMembers;
 use tokio::time::sleep;
@@ -85,7 +86,8 @@ impl Core {
     /// Completes a change of the voters whose leader has failed halfway. Until then, the dead voter
     /// would still count.
     pub(crate) async fn complete_interrupted_changes(self: Arc<Self>) {
-        loop {
+        // Each run has its own pause, across which it compares the membership.
+        every(Duration::ZERO, || async {
             let membership = self.membership();
             sleep(JOINT_CHECK_INTERVAL).await;
             let is_interrupted = is_joint(&membership)
@@ -95,6 +97,7 @@ impl Core {
                 let result = self.apply_change(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
                 tracing::info!(?result, "continued an interrupted change of the voters");
             }
-        }
+        })
+        .await;
     }
 }

@@ -8,9 +8,11 @@
 //! same certificates and soon another history, and its requests must not stop the original.
 //! `crate::history::fork_claims` has the one exception.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future;
+use keystead_background::every;
 use keystead_types::NodeId;
 use openraft::ServerState;
 use tokio::time::{sleep, timeout};
@@ -55,12 +57,12 @@ impl Core {
         })
     }
 
-    pub(crate) async fn compare_histories_forever(&self) {
+    pub(crate) async fn compare_histories_forever(self: Arc<Self>) {
         if let Some(fork) = self.rollback_guard.fork() {
             self.report_fork(fork).await;
         }
-        loop {
-            sleep(MIN_INTERVAL).await;
+        sleep(MIN_INTERVAL).await;
+        every(MIN_INTERVAL, || async {
             // The timeout is the usual case.
             let _ = timeout(COMPARISON_INTERVAL, self.fork_suspected.notified()).await;
             let answers = self.compare_histories().await;
@@ -78,7 +80,8 @@ impl Core {
             let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
             self.hand_over_if_unreachable(&complaining).await;
             self.compare_with_replacements(&silent).await;
-        }
+        })
+        .await;
     }
 
     /// Asks whichever nodes have the addresses of these members. If a snapshot is older than the

@@ -27,6 +27,7 @@ use std::io;
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
+use keystead_background::{every, idle};
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::sleep;
@@ -184,34 +185,35 @@ impl Core {
 
     /// While this node leads, regularly sends all members the index that each has acknowledged.
     pub(crate) async fn broadcast_acks(&self) {
-        loop {
-            sleep(BROADCAST_INTERVAL).await;
-            if !self.is_leader() || self.is_stopping() {
-                continue;
-            }
-            // Confirm the leadership first: a partitioned leader's indexes may be outdated.
-            if self.read_index(self.clock.monotonic() + BROADCAST_INTERVAL).await.is_err() {
-                continue;
-            }
-            let membership = self.membership();
-            let members =
-                || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
-            let table = members().map(|(id, _)| (id.0, self.live_acked_index_of(id)));
-            let table: BTreeMap<u64, u64> = table.collect();
-            if let Err(error) = self.acked_indexes.record(&table) {
-                tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
-            }
-            // Include the indexes that earlier leaders recorded.
-            let known = self.acked_indexes.indexes_of(table.into_keys());
-            let Ok(term) = self.term().await else { continue };
-            let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
-                let (peer, known) =
-                    (self.peers.get(id, member, ConnectionPurpose::Forwarding), known.clone());
-                async move { peer.record_acks(known, term, self.call_timeout).await }
-            });
-            // A member that misses this broadcast receives the next one.
-            future::join_all(others).await;
+        sleep(BROADCAST_INTERVAL).await;
+        every(BROADCAST_INTERVAL, || self.broadcast_acks_once()).await;
+    }
+
+    async fn broadcast_acks_once(&self) {
+        if !self.is_leader() || self.is_stopping() {
+            return;
         }
+        // Confirm the leadership first: a partitioned leader's indexes may be outdated.
+        if self.read_index(self.clock.monotonic() + BROADCAST_INTERVAL).await.is_err() {
+            return;
+        }
+        let membership = self.membership();
+        let members = || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
+        let table = members().map(|(id, _)| (id.0, self.live_acked_index_of(id)));
+        let table: BTreeMap<u64, u64> = table.collect();
+        if let Err(error) = self.acked_indexes.record(&table) {
+            tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
+        }
+        // Include the indexes that earlier leaders recorded.
+        let known = self.acked_indexes.indexes_of(table.into_keys());
+        let Ok(term) = self.term().await else { return };
+        let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
+            let (peer, known) =
+                (self.peers.get(id, member, ConnectionPurpose::Forwarding), known.clone());
+            async move { peer.record_acks(known, term, self.call_timeout).await }
+        });
+        // A member that misses this broadcast receives the next one.
+        future::join_all(others).await;
     }
 
     /// Polls the other members until the rollback check passes, or this node stops or fails.
@@ -225,7 +227,7 @@ impl Core {
             if let Err(error) = self.collect_ack_reports(&mut membership).await {
                 tracing::debug!(%error, "this node takes no part yet");
             }
-            sleep(RETRY_DELAY).await;
+            idle(sleep(RETRY_DELAY)).await;
         }
     }
 

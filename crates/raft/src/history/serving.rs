@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
+use keystead_background::every;
 use keystead_types::NodeId;
 use parking_lot::MutexGuard;
 use tokio::time::sleep;
@@ -54,10 +55,8 @@ impl Core {
     }
 
     pub(crate) async fn keep_service_record(self: Arc<Self>) {
-        loop {
-            sleep(UPDATE_INTERVAL).await;
-            self.update_service_record();
-        }
+        sleep(UPDATE_INTERVAL).await;
+        every(UPDATE_INTERVAL, || async { self.update_service_record() }).await;
     }
 
     /// Uses the confirmations that the node gets anyway, and asks nobody.

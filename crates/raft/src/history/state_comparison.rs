@@ -14,10 +14,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future;
+use keystead_background::{every, idle};
 use keystead_state::StateDigest;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::blocking::run_maybe_blocking;
 use crate::history::divergence::{Comparison, DivergenceMark, Verdict};
@@ -37,17 +38,17 @@ impl Core {
         self.view_publisher.digest_at(index)
     }
 
-    pub(crate) async fn compare_states_forever(&self) {
+    pub(crate) async fn compare_states_forever(self: Arc<Self>) {
         if let Some(mark) = self.divergence.mark() {
             log_divergence(mark.index);
         }
-        self.view_publisher.wait_for(0).await;
-        loop {
-            let state_lock = self.divergence.state_lock.lock().await;
+        idle(self.view_publisher.wait_for(0)).await;
+        every(COMPARISON_INTERVAL, || async {
+            // A repair holds the lock for as long as it takes.
+            let _state_lock = idle(self.divergence.state_lock.lock()).await;
             self.compare_states().await;
-            drop(state_lock);
-            sleep(COMPARISON_INTERVAL).await;
-        }
+        })
+        .await;
     }
 
     /// Compares the states once, and acts on the result. The caller holds `state_lock`.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 
+use keystead_background::EssentialTask;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -83,10 +84,9 @@ impl Flusher {
         let Some(thread) = &self.thread else { return };
         thread.waiter_tx.lock().take();
         let handle = thread.handle.lock().take();
-        if let Some(handle) = handle
-            && handle.join().is_err()
-        {
-            tracing::error!("the flusher's thread panicked");
+        if let Some(handle) = handle {
+            // The supervisor has caught any panic, and has reported it.
+            let _ = handle.join();
         }
     }
 }
@@ -94,9 +94,9 @@ impl Flusher {
 impl FlusherThread {
     fn start(syncer: Arc<Syncer>) -> io::Result<Self> {
         let (waiter_tx, arrivals) = channel();
-        let handle = std::thread::Builder::new()
-            .name("keystead-flush".to_owned())
-            .spawn(move || syncer.run(&arrivals))?;
+        let latch = syncer.health.task_latch();
+        let flush = move || syncer.run(&arrivals);
+        let handle = EssentialTask::LogFlusher.spawn_thread("keystead-flush", flush, latch)?;
         Ok(Self { waiter_tx: Mutex::new(Some(waiter_tx)), handle: Mutex::new(Some(handle)) })
     }
 }
@@ -104,6 +104,7 @@ impl FlusherThread {
 impl Syncer {
     fn run(&self, arrivals: &Receiver<SyncWaiter>) {
         while let Ok(first) = arrivals.recv() {
+            EssentialTask::LogFlusher.panic_point();
             let mut waiting = vec![first];
             waiting.extend(arrivals.try_iter());
             self.sync_batch(waiting);

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use keystead_background::spawn_blocking;
 use keystead_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -51,7 +52,7 @@ impl LastAddresses {
         addresses.insert(0, entry);
         addresses.truncate(MAX_MEMBERS);
         let this = Arc::clone(self);
-        tokio::task::spawn_blocking(move || this.save());
+        spawn_blocking(move || this.save());
     }
 
     fn save(&self) {

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
+use keystead_background::spawn_for_request;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
@@ -165,7 +166,7 @@ impl PeerListener {
                 match self.listener.accept().await {
                     Ok((stream, from)) => {
                         let (router, log) = (Arc::clone(&router), Arc::clone(&refused));
-                        let task = tokio::spawn(async move {
+                        let task = spawn_for_request(async move {
                             if let Err(error) = router.route(stream).await {
                                 log.log(from.ip(), &error);
                             }
@@ -184,11 +185,17 @@ impl PeerListener {
         };
         let peers = inbox.map(|inbox| serve_peers(inbox, peer_streams));
         let peers = async {
-            if let Some(peers) = peers {
-                peers.await;
+            match peers {
+                Some(peers) => peers.await,
+                None => std::future::pending().await,
             }
         };
-        tokio::join!(accepting, peers, serve_joiners(secret, host, join_streams));
+        // If one of these ends, the others end too, so that the caller notices it.
+        tokio::select! {
+            () = accepting => {}
+            () = peers => {}
+            () = serve_joiners(secret, host, join_streams) => {}
+        }
     }
 }
 

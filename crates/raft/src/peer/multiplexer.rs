@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::{StreamExt, TryFutureExt};
+use keystead_background::spawn_for_request;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -69,7 +70,7 @@ impl Multiplexer {
             none => {
                 let (outgoing, questions) = unbounded();
                 let call = open(questions)?;
-                tokio::spawn(deliver_responses(call, Arc::clone(&self.stream)));
+                spawn_for_request(deliver_responses(call, Arc::clone(&self.stream)));
                 none.insert(OpenStream { outgoing, last_id: 0, pending_requests: HashMap::new() })
             }
         };
@@ -97,6 +98,7 @@ async fn deliver_responses(
     call: impl Future<Output = Result<Response<Streaming<Answer>>, Status>>,
     stream: Arc<Mutex<Option<OpenStream>>>,
 ) {
+    let _closing = CloseOnDrop(&stream);
     let answers = call.map_ok(Response::into_inner).try_flatten_stream();
     let mut answers = std::pin::pin!(answers);
     let ended = loop {
@@ -115,7 +117,15 @@ async fn deliver_responses(
         }
     };
     tracing::debug!(?ended, "a stream of questions ended");
-    lock(&stream).take();
+}
+
+/// Lets the next request open a new stream, also if the task of this one has panicked.
+struct CloseOnDrop<'a>(&'a Mutex<Option<OpenStream>>);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        lock(self.0).take();
+    }
 }
 
 fn lock(stream: &Mutex<Option<OpenStream>>) -> MutexGuard<'_, Option<OpenStream>> {

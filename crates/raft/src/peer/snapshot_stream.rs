@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future, stream};
+use keystead_background::spawn_blocking;
 use tonic::{Status, Streaming};
 
 use super::{convert, proto};
@@ -37,7 +38,7 @@ fn to_message(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
 /// because the snapshot's trailer is missing.
 fn data_messages(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
     stream::unfold(data.reader(), |mut reader| async move {
-        let read = tokio::task::spawn_blocking(move || {
+        let read = spawn_blocking(move || {
             let mut chunk = Vec::with_capacity(CHUNK_BYTES);
             let taken = reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk);
             (taken.map(|_| chunk), reader)
@@ -82,15 +83,14 @@ pub(super) async fn receive(
         let Some(proto::snapshot_part::Part::Data(data)) = part.part else {
             return Err(invalid_argument(convert::malformed("a snapshot begins twice")));
         };
-        let written =
-            tokio::task::spawn_blocking(move || incoming.write_all(&data).map(|()| incoming));
+        let written = spawn_blocking(move || incoming.write_all(&data).map(|()| incoming));
         let written = written.await.map_err(|error| Status::internal(error.to_string()))?;
         incoming = written.map_err(failed)?;
     }
     let data = incoming.into_data().map_err(failed)?;
     // Verify now: otherwise damage on the leader's disk would fail the installation and stop this
     // node.
-    let checking = tokio::task::spawn_blocking(move || verify_digest(&data).map(|()| data));
+    let checking = spawn_blocking(move || verify_digest(&data).map(|()| data));
     let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
     checked.map_err(|error| Status::data_loss(error.to_string()))
 }

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use keystead_background::spawn_for_request;
 use keystead_state::View;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
@@ -254,7 +255,7 @@ async fn following_majority(
     }
     if first.is_none() && !answers.is_empty() {
         // The slower voters still report their clocks.
-        tokio::spawn(answers.count());
+        spawn_for_request(answers.count());
     }
     let took = core.clock.monotonic().saturating_duration_since(began);
     metrics::histogram!("keystead_raft_confirm_duration_seconds").record(took);

@@ -1,21 +1,39 @@
-//! A runtime for simulations: tokio with reproducible randomness.
+//! The runtime of openraft: tokio with supervised tasks and reproducible randomness.
 //!
-//! Openraft gets all its random numbers, such as its election timeouts, from the runtime.
+//! Openraft starts all its tasks through the runtime. It also gets all its random numbers from there,
+//! such as its election timeouts, which simulations must be able to repeat.
 
 mod watch;
 
 use std::cell::Cell;
 use std::future::Future;
 use std::hash::{BuildHasher, RandomState};
+use std::panic::resume_unwind;
 use std::time::Duration;
 
 use futures::FutureExt;
+use keystead_background::{EssentialTask, spawn_for_request};
 use openraft::AsyncRuntime;
 use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
 
+use crate::health::Health;
+
 thread_local! {
     static NEXT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+tokio::task_local! {
+    /// The failure latch of the node for which openraft runs the present task.
+    static HEALTH: Health;
+}
+
+/// Runs `starting`, which starts openraft. A panic in any task that descends from it trips the latch.
+pub(crate) fn supervise_tasks_of<F: Future>(
+    starting: F,
+    health: Health,
+) -> impl Future<Output = F::Output> {
+    HEALTH.scope(health, starting)
 }
 
 /// Makes all random numbers that openraft draws on this thread from now on depend only on `seed`.
@@ -61,7 +79,13 @@ impl AsyncRuntime for SeedableRuntime {
         T: Future + Send + 'static,
         T::Output: Send + 'static,
     {
-        TokioRuntime::spawn(future)
+        // Without a latch, openraft works for one call, whose caller learns of a failure.
+        let Ok(health) = HEALTH.try_with(Health::clone) else { return spawn_for_request(future) };
+        let latch = health.task_latch();
+        let supervised = EssentialTask::Consensus.run_with_latch(future, latch);
+        // Openraft expects the handle of a task that has panicked to say so.
+        let ended = supervised.map(|ended| ended.unwrap_or_else(|_| resume_unwind(Box::new(()))));
+        spawn_for_request(HEALTH.scope(health, ended))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -4,6 +4,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use keystead_background::spawn_for_request;
 use tokio_util::task::TaskTracker;
 
 /// Wraps a future. If dropped early, it spawns the future on `detached_tasks` to finish there.
@@ -33,6 +34,7 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let mut running = self.future.take().expect("invariant: it is not polled after its end");
+        keystead_test_hooks::panic_point("Request");
         let polled = running.as_mut().poll(context);
         if polled.is_pending() {
             self.future = Some(running);
@@ -47,10 +49,10 @@ where
 {
     fn drop(&mut self) {
         // If there is no runtime, the process is about to exit.
-        if let (Some(running), Ok(runtime)) =
-            (self.future.take(), tokio::runtime::Handle::try_current())
+        if let Some(running) = self.future.take()
+            && tokio::runtime::Handle::try_current().is_ok()
         {
-            self.detached_tasks.spawn_on(running, &runtime);
+            spawn_for_request(self.detached_tasks.track_future(running));
         }
     }
 }

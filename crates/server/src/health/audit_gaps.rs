@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_audit_api::{ListedGap, Request};
+use keystead_background::{Next, Periodic, repeat};
 use keystead_health::{Condition, Finding};
 use keystead_state::View;
 use keystead_state::proto::GapAcknowledgement;
@@ -17,26 +18,45 @@ const PAUSE_WITHOUT_FINDINGS: Duration = Duration::from_secs(600);
 
 /// Keeps the findings in the node's notes up to date. While a member is away, the last ones count.
 pub(super) async fn watch(readiness: Arc<Readiness>) {
-    let mut former_ids: Vec<String> = Vec::new();
-    let (mut former_state, mut due) = (None, Instant::now());
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let Some(served) = readiness.regions().unwrap_or_default().first() else { continue };
+    tokio::time::sleep(INTERVAL).await;
+    repeat(GapWatch { readiness, former_ids: Vec::new(), former_state: None, due: Instant::now() })
+        .await;
+}
+
+struct GapWatch {
+    readiness: Arc<Readiness>,
+    former_ids: Vec<String>,
+    former_state: Option<(Vec<u64>, Vec<GapAcknowledgement>)>,
+    /// When the gaps are listed again although the state has not changed.
+    due: Instant,
+}
+
+impl Periodic for GapWatch {
+    async fn run_once(&mut self) -> Next {
+        self.list_if_due().await;
+        Next::After(INTERVAL)
+    }
+}
+
+impl GapWatch {
+    async fn list_if_due(&mut self) {
+        let Some(served) = self.readiness.regions().unwrap_or_default().first() else { return };
         let state = Some(ends_and_acknowledgements(&served.server.view()));
-        if state == former_state && Instant::now() < due {
-            continue;
+        if state == self.former_state && Instant::now() < self.due {
+            return;
         }
-        let Some(gaps) = list(&readiness).await else { continue };
+        let Some(gaps) = list(&self.readiness).await else { return };
         // Records that move between members may be missing from a single list.
-        let lasting = gaps.iter().filter(|gap| former_ids.contains(&gap.id));
-        let found = Vec::from_iter(lasting.filter_map(describe));
-        let ids = Vec::from_iter(gaps.into_iter().map(|gap| gap.id));
-        due = Instant::now();
-        if ids == former_ids && state == former_state {
-            due += if found.is_empty() { PAUSE_WITHOUT_FINDINGS } else { PAUSE_WITH_FINDINGS };
+        let lasting = gaps.iter().filter(|gap| self.former_ids.contains(&gap.id));
+        let found: Vec<_> = lasting.filter_map(describe).collect();
+        let ids: Vec<_> = gaps.into_iter().map(|gap| gap.id).collect();
+        self.due = Instant::now();
+        if ids == self.former_ids && state == self.former_state {
+            self.due += if found.is_empty() { PAUSE_WITHOUT_FINDINGS } else { PAUSE_WITH_FINDINGS };
         }
-        readiness.health.notes().audit_gaps = found;
-        (former_ids, former_state) = (ids, state);
+        self.readiness.health.notes().audit_gaps = found;
+        self.former_ids = ids;
+        self.former_state = state;
     }
 }
 

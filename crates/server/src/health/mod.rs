@@ -10,7 +10,7 @@ mod publication;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use keystead_background::{Job, every};
 
 pub use self::members::answer_health_questions;
 pub use self::members::of_cluster;
@@ -19,20 +19,19 @@ use crate::readiness::Readiness;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps the log and the metrics of a node's health up to date, from its start and for ever.
-pub fn watch_health(
-    readiness: Arc<Readiness>,
-    name: &str,
-    seeds: &[String],
-) -> BoxFuture<'static, ()> {
+/// Starts the jobs that keep the log and the metrics of a node's health up to date, until the process exits.
+pub fn watch_health(readiness: &Arc<Readiness>, name: &str, seeds: &[String]) {
     readiness.health.notes().name = Some(name.to_owned());
     readiness.health.notes().seeds = seeds.to_vec();
-    Box::pin(async move {
-        tokio::spawn(audit_gaps::watch(readiness.clone()));
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            members::note_silent_members(&readiness).await;
-            own::look(&readiness).await;
-        }
+    Job::AuditGapWatch.spawn(readiness.clone(), audit_gaps::watch).detach();
+    Job::HealthWatch.spawn(readiness.clone(), look_regularly).detach();
+}
+
+async fn look_regularly(readiness: Arc<Readiness>) {
+    tokio::time::sleep(INTERVAL).await;
+    every(INTERVAL, || async {
+        members::note_silent_members(&readiness).await;
+        own::look(&readiness).await;
     })
+    .await;
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_background::{spawn_blocking, spawn_for_request};
 use keystead_health::{Answer, Condition, Finding, NotAsked, Place, Severity};
 use keystead_lifecycle::seals::has_manual_seal;
 use keystead_raft::Node;
@@ -36,7 +37,7 @@ impl Probes {
     /// Both groups get a thread, because Raft's status measures the free space of the disk.
     async fn refresh(self, readiness: Arc<Readiness>) {
         let turn = self.group(&readiness).turn.clone().lock_owned().await;
-        let running = tokio::task::spawn_blocking(move || {
+        let running = spawn_blocking(move || {
             let group = self.group(&readiness);
             group.result().running_since.get_or_insert_with(Instant::now);
             let found = self.run(&readiness);
@@ -77,7 +78,8 @@ pub(super) fn node(readiness: &Readiness) -> Option<&Node> {
 pub(super) async fn check_and_look(readiness: &Arc<Readiness>) -> Answer {
     let checked = readiness.clone();
     // Without a quorum the check takes longer. It then goes on, for the next question.
-    let _ = timeout(PATIENCE, tokio::spawn(async move { checked.check().await.is_ok() })).await;
+    let _ =
+        timeout(PATIENCE, spawn_for_request(async move { checked.check().await.is_ok() })).await;
     look(readiness).await
 }
 

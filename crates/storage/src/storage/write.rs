@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use keystead_background::spawn_blocking;
 
 use super::Storage;
 use crate::driver::{Contents, Operation, ReadRequest};
@@ -105,7 +106,7 @@ async fn part_of(contents: &Contents, range: Range<u64>) -> io::Result<Bytes> {
         Contents::Bytes(bytes) => return Ok(bytes.slice(range.start as usize..range.end as usize)),
         Contents::File { path, .. } => path.clone(),
     };
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = spawn_blocking(move || {
         let mut part = vec![0; (range.end - range.start) as usize];
         File::open(path)?.read_exact_at(&mut part, range.start)?;
         Ok(part.into())

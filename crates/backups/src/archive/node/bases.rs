@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use keystead_background::{idle, spawn_blocking};
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::SealKind;
 use keystead_lifecycle::backup;
@@ -12,7 +13,6 @@ use keystead_state::View;
 use keystead_state::proto::Tick;
 use keystead_state::proto::command::Operation;
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::archiver::{Archiver, IDLE_POLL_INTERVAL, POLL_INTERVAL};
@@ -94,7 +94,8 @@ impl Bases<'_> {
     async fn current_end(&self) -> io::Result<SegmentName> {
         self.archiver.handover().wants_search = true;
         loop {
-            sleep(POLL_INTERVAL).await;
+            // This waits for the writer, which reports its own faults.
+            idle(sleep(POLL_INTERVAL)).await;
             let end = self.archiver.place.lock().working_end();
             let end =
                 end.ok_or_else(|| io::Error::other("the storage location takes no segments"))?;

@@ -5,6 +5,7 @@
 
 use std::io;
 
+use keystead_background::idle;
 use keystead_lifecycle::backup::proto::{self, SegmentHeader};
 use keystead_raft::{Landmark, Node};
 use keystead_state::View;
@@ -26,7 +27,7 @@ pub async fn agrees_through(node: &Node, index: u64, header: &SegmentHeader) -> 
         match node.has_history(index, &landmarks, Instant::now() + BARRIER_TIMEOUT).await {
             Ok(true) => break,
             Ok(false) => return Ok(false),
-            Err(_) => sleep(BARRIER_RETRY_DELAY).await,
+            Err(_) => idle(sleep(BARRIER_RETRY_DELAY)).await,
         }
     }
     if let Some(command) = landmarks.iter().rfind(|one| one.command_id().is_some())

@@ -5,11 +5,15 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, idle, repeat};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{ChooseHistory, Tenure};
 use keystead_state::{LINEAGE_VERSION, View};
 use keystead_types::UnixMillis;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::archiver::{Archiver, IDLE_POLL_INTERVAL, POLL_INTERVAL};
@@ -17,27 +21,48 @@ use super::branches::{is_beside, scan};
 use super::survey::SURVEY_INTERVAL;
 use crate::archive::status::Work;
 
-/// Runs from the moment at which the node serves.
-pub async fn record_forks(archiver: &Archiver<'_>) {
-    let serving_since = archiver.node.local_time();
-    // Each tenure gets one answer, so two clusters do not keep answering each other.
-    let mut answered = BTreeSet::new();
-    let mut last_look = archiver.place.last_look.subscribe();
-    let mut pause = IDLE_POLL_INTERVAL;
-    loop {
-        let is_stopping = timeout(pause, last_look.wait_for(|is_wanted| *is_wanted)).await.is_ok();
+/// `serving_since` is the moment at which the node began to serve.
+pub fn record_forks<'a>(
+    archiver: &'a Archiver<'a>,
+    serving_since: UnixMillis,
+) -> BoxFuture<'a, ()> {
+    repeat(ForkRecorder {
+        archiver,
+        serving_since,
+        answered: BTreeSet::new(),
+        last_look: archiver.place.last_look.subscribe(),
+        pause: IDLE_POLL_INTERVAL,
+    })
+}
+
+struct ForkRecorder<'a> {
+    archiver: &'a Archiver<'a>,
+    serving_since: UnixMillis,
+    /// Each tenure gets one answer, so two clusters do not keep answering each other.
+    answered: BTreeSet<u64>,
+    last_look: watch::Receiver<bool>,
+    /// Each run begins with this pause, which ends early when the node stops.
+    pause: Duration,
+}
+
+impl Periodic for ForkRecorder<'_> {
+    async fn run_once(&mut self) -> Next {
+        let Self { archiver, serving_since, .. } = *self;
+        let stop = self.last_look.wait_for(|is_wanted| *is_wanted);
+        let is_stopping = idle(timeout(self.pause, stop)).await.is_ok();
         let result = if is_stopping {
-            let result = look_before_stop(archiver, serving_since, &mut answered).await;
+            let result = look_before_stop(archiver, serving_since, &mut self.answered).await;
             archiver.place.last_look.send_replace(false);
             result
         } else {
-            answer_copies(archiver, serving_since, &mut answered).await
+            answer_copies(archiver, serving_since, &mut self.answered).await
         };
-        pause = IDLE_POLL_INTERVAL;
+        self.pause = IDLE_POLL_INTERVAL;
         if let Err(error) = result {
             archiver.place.report(Work::Survey, Some(&error));
-            pause = SURVEY_INTERVAL;
+            self.pause = SURVEY_INTERVAL;
         }
+        Next::Now
     }
 }
 

@@ -21,5 +21,5 @@ mod tests;
 mod witness;
 mod writer;
 
-pub use service::{run_archive, write_forever};
+pub use service::{spawn_archive, write_forever};
 pub use strict::follow_strict_setting;

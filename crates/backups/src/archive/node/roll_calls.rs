@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use keystead_background::{Next, Periodic, repeat};
 use keystead_crypto::keyring::Keyring;
 use keystead_raft::Node;
 use keystead_state::proto::Tick;
@@ -22,16 +23,35 @@ pub const MAX_ANSWERS: usize = 10;
 
 /// Runs for ever. Each answer is a new log entry, which takes a quorum, and which the writer archives.
 pub async fn answer_roll_calls(node: &Node, keyring: &Keyring, place: &ArchivePlace) {
-    let mut last_found: Option<Vec<u8>> = None;
-    let mut answers = 0;
-    let mut refusals = 0;
-    loop {
-        let can_read = refusals < LASTING_REFUSALS;
-        place.lock().answers_roll_calls = can_read;
-        sleep(if can_read { LOOK_INTERVAL } else { SURVEY_INTERVAL }).await;
+    place.lock().answers_roll_calls = true;
+    sleep(LOOK_INTERVAL).await;
+    repeat(Answerer { node, keyring, place, last_found: None, answers: 0, refusals: 0 }).await;
+}
+
+struct Answerer<'a> {
+    node: &'a Node,
+    keyring: &'a Keyring,
+    place: &'a ArchivePlace,
+    last_found: Option<Vec<u8>>,
+    answers: usize,
+    refusals: u32,
+}
+
+impl Periodic for Answerer<'_> {
+    async fn run_once(&mut self) -> Next {
+        self.answer_if_asked().await;
+        let can_read = self.refusals < LASTING_REFUSALS;
+        self.place.lock().answers_roll_calls = can_read;
+        Next::After(if can_read { LOOK_INTERVAL } else { SURVEY_INTERVAL })
+    }
+}
+
+impl Answerer<'_> {
+    async fn answer_if_asked(&mut self) {
+        let Self { node, keyring, place, .. } = *self;
         let is_archiving = place.lock().working_end().is_some();
         let id = ArchiveId::of(&node.view());
-        let Some(id) = id.filter(|_| is_archiving && node.fork().is_none()) else { continue };
+        let Some(id) = id.filter(|_| is_archiving && node.fork().is_none()) else { return };
         let archiver = Archiver::new(node, keyring, place, place.folder(id));
         let read = archiver.folder.read_roll_call().await.map_err(|error| ErrorKind::of(&error));
         let is_refused = read == Err(Some(ErrorKind::Refused));
@@ -40,16 +60,16 @@ pub async fn answer_roll_calls(node: &Node, keyring: &Keyring, place: &ArchivePl
             // The restore may run as another user, or with the credentials of another account.
             Err(Some(ErrorKind::Unreadable | ErrorKind::Refused)) => Some(Vec::new()),
             Err(Some(ErrorKind::Missing)) => None,
-            Err(_) => continue,
+            Err(_) => return,
         };
-        refusals = if is_refused { refusals + 1 } else { 0 };
-        if found != last_found {
-            last_found = found;
-            answers = 0;
+        self.refusals = if is_refused { self.refusals + 1 } else { 0 };
+        if found != self.last_found {
+            self.last_found = found;
+            self.answers = 0;
         }
-        let is_asked = last_found.is_some() && answers < MAX_ANSWERS;
+        let is_asked = self.last_found.is_some() && self.answers < MAX_ANSWERS;
         if is_asked && archiver.propose(Operation::Tick(Tick {})).await {
-            answers += 1;
+            self.answers += 1;
             let index = node.view().applied_index();
             place.lock().roll_call_answer = Some((index, Instant::now()));
         }

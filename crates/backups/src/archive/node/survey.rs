@@ -3,11 +3,14 @@
 use std::io;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, every, idle, repeat};
 use tokio::time::{Instant, sleep};
 
 use super::archiver::{Archiver, IDLE_POLL_INTERVAL};
 use super::listing::{finished, first_segment};
 use super::{branches, incarnations};
+use crate::archive::conflict::HistoryConflict;
 use crate::archive::names::{BaseName, SegmentName};
 use crate::archive::status::Work;
 
@@ -21,27 +24,37 @@ struct Scanned {
     fully_at: Instant,
 }
 
-pub async fn survey_forever(archiver: &Archiver<'_>) {
-    let own_folder = async {
-        let mut scanned = None;
-        loop {
-            wait_for_writer(archiver).await;
-            let result = survey(archiver, &mut scanned).await;
-            archiver.place.report(Work::Survey, result.as_ref().err());
-            sleep(interval(archiver)).await;
+pub fn survey_own_folder<'a>(archiver: &'a Archiver<'a>) -> BoxFuture<'a, ()> {
+    repeat(Survey { archiver, scanned: None, is_first: true })
+}
+
+struct Survey<'a> {
+    archiver: &'a Archiver<'a>,
+    scanned: Option<Scanned>,
+    is_first: bool,
+}
+
+impl Periodic for Survey<'_> {
+    async fn run_once(&mut self) -> Next {
+        let archiver = self.archiver;
+        if !std::mem::take(&mut self.is_first) {
             // An idle writer would not notice that its last segments are gone.
             archiver.handover().wants_search = true;
         }
-    };
-    // This does not wait for the writer: a cluster that was replaced may have lost its right to write.
-    let other_folders = async {
-        loop {
-            let result = incarnations::look(archiver).await;
-            archiver.place.report(Work::Comparison, result.as_ref().err());
-            sleep(interval(archiver)).await;
-        }
-    };
-    tokio::join!(own_folder, other_folders, log_conflicts(archiver));
+        idle(wait_for_writer(archiver)).await;
+        let result = survey(archiver, &mut self.scanned).await;
+        archiver.place.report(Work::Survey, result.as_ref().err());
+        Next::After(interval(archiver))
+    }
+}
+
+/// This does not wait for the writer: a cluster that was replaced may have lost its right to write.
+pub async fn survey_other_folders(archiver: &Archiver<'_>) {
+    every(interval(archiver), || async {
+        let result = incarnations::look(archiver).await;
+        archiver.place.report(Work::Comparison, result.as_ref().err());
+    })
+    .await;
 }
 
 fn interval(archiver: &Archiver<'_>) -> Duration {
@@ -103,16 +116,24 @@ pub async fn find_earliest_index(archiver: &Archiver<'_>) -> io::Result<u64> {
     Ok(earliest)
 }
 
-async fn log_conflicts(archiver: &Archiver<'_>) {
-    let Archiver { node, place, .. } = archiver;
-    let mut logged = Vec::new();
-    loop {
+pub fn log_conflicts<'a>(archiver: &'a Archiver<'a>) -> BoxFuture<'a, ()> {
+    repeat(ConflictLog { archiver, logged: Vec::new() })
+}
+
+struct ConflictLog<'a> {
+    archiver: &'a Archiver<'a>,
+    logged: Vec<HistoryConflict>,
+}
+
+impl Periodic for ConflictLog<'_> {
+    async fn run_once(&mut self) -> Next {
+        let Archiver { node, place, .. } = self.archiver;
         let conflicts = place.lock().conflicts(&node.view());
-        for conflict in conflicts.iter().filter(|conflict| !logged.contains(*conflict)) {
+        for conflict in conflicts.iter().filter(|conflict| !self.logged.contains(*conflict)) {
             let place = &place.location;
             tracing::error!(place, %conflict, "the archive has another history of this cluster");
         }
-        logged = conflicts;
-        sleep(IDLE_POLL_INTERVAL).await;
+        self.logged = conflicts;
+        Next::After(IDLE_POLL_INTERVAL)
     }
 }

@@ -5,6 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use keystead_background::{Next, Periodic, idle, repeat};
 use keystead_lifecycle::backup::proto::{self, LogEntry, SegmentHeader};
 use keystead_raft::{CommittedEntry, Landmark};
 use keystead_state::View;
@@ -50,6 +52,14 @@ pub struct Writer<'a> {
     refused_rounds: u32,
 }
 
+impl Periodic for Writer<'_> {
+    async fn run_once(&mut self) -> Next {
+        self.write_once().await;
+        idle(self.wait_until_due()).await;
+        Next::Now
+    }
+}
+
 impl<'a> Writer<'a> {
     pub fn new(archiver: &'a Archiver<'a>) -> Self {
         Self {
@@ -64,11 +74,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    pub async fn run(&mut self) {
-        loop {
-            self.write_once().await;
-            self.wait_until_due().await;
-        }
+    pub fn run(self) -> BoxFuture<'a, ()> {
+        repeat(self)
     }
 
     /// Writes what is due. After a failure, it waits until the next attempt may follow.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use keystead_aws_client::profile::write_atomically;
 use keystead_aws_client::{Credentials, Route, Trust, now, settings};
+use keystead_background::spawn_blocking;
 use keystead_sign_in::{Cluster, Provider, Session};
 use keystead_terminal::prompt::eprint_line;
 use serde::{Deserialize, Serialize};
@@ -127,7 +128,7 @@ pub struct LockedRecord {
 impl LockedRecord {
     pub async fn open(path: &Path) -> Result<Self> {
         let lock_path = path.with_extension("lock");
-        let lock = tokio::task::spawn_blocking(move || {
+        let lock = spawn_blocking(move || {
             lock_path.parent().map(fs::create_dir_all).transpose()?;
             let lock = File::create(&lock_path)?;
             lock.lock().map(|()| lock)

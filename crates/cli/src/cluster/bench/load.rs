@@ -71,6 +71,7 @@ impl Load {
         let mut callers = JoinSet::new();
         for (number, client) in (0..run.load.connections).zip(clients.iter().cycle()) {
             let connection = PooledClient::new(tls.clone(), None);
+            #[expect(clippy::disallowed_methods, reason = "`join_all` passes a panic on")]
             callers.spawn(run.clone().keep_calling(number, client.clone(), connection));
         }
         let style = ProgressStyle::with_template("{bar:30} {percent:>3}%  {msg}")?;

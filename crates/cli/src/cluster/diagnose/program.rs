@@ -4,6 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use keystead_background::spawn_blocking;
 use tokio::process::Command;
 
 /// The timeout for each part of a report.
@@ -17,7 +18,7 @@ pub async fn within_timeout<T>(part: impl Future<Output = T>) -> Result<T> {
 
 /// Runs a part on a thread of its own, because the disk may hang.
 pub async fn read_disk<T: Send + 'static>(part: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    Ok(within(DISK_TIMEOUT, tokio::task::spawn_blocking(part)).await??)
+    Ok(within(DISK_TIMEOUT, spawn_blocking(part)).await??)
 }
 
 async fn within<T>(limit: Duration, part: impl Future<Output = T>) -> Result<T> {

@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use keystead_aws_client::{Client, error_code};
+use keystead_background::spawn_blocking;
 use keystead_esdk::{Decryptor, EncryptionContext, Encryptor};
 use keystead_terminal::input_file::{self, named};
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::output_file::{OutputFile, is_standard_output};
 use keystead_terminal::prompt::eprint_line;
 use keystead_terminal::{ProfileArguments, profile_conflict, signals};
-use tokio::task::spawn_blocking;
 
 use crate::arguments::{parse_pair, to_context};
 

@@ -13,6 +13,7 @@ use keystead_admin::AdminSocket;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::ListAccountsRequest;
 use keystead_aws_client::{Client, settings};
+use keystead_background::EssentialTask;
 use keystead_cluster_client::{AccountAccess, Backend, OperatorAccess};
 use keystead_config::parse_address;
 use keystead_console::Console;
@@ -184,6 +185,6 @@ pub fn start_for_development(
     });
     let backend = Backend { account: Some(AccountAccess::fixed(root)), operator };
     let (console, link) = Console::bind((Ipv4Addr::LOCALHOST, 0).into(), backend)?;
-    tokio::spawn(console.serve());
+    EssentialTask::DevelopmentConsole.spawn(console.serve()).detach();
     Ok(link)
 }

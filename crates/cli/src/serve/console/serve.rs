@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 use http::{Request, Uri};
 use keystead_aws_client::transport::is_https;
 use keystead_aws_client::{Route, Trust};
+use keystead_background::{EssentialTask, Job};
 use keystead_config::parse_address;
 use keystead_console::team::{Settings, TeamConsole};
 use keystead_gateways::monitoring::{Gateway, Outcome, Readiness};
@@ -132,13 +133,14 @@ pub(super) async fn run(arguments: ServeArguments) -> Result<()> {
     arguments.monitoring.start(service.clone()).await;
     print_line(&greeting)?;
     // The console starts in any case, because its pages then tell people what is wrong.
-    tokio::spawn(async move {
+    let _probe = Job::GatewayProbe.spawn(console, |console| async move {
         if let Err(error) = console.check().await {
             let error = format!("{error:#}");
             tracing::warn!(error, "people cannot sign in to the console now");
         }
     });
-    listener.serve(service, Box::pin(signals.recv()), SHUTDOWN_GRACE).await;
+    let serving = listener.serve(service, Box::pin(signals.recv()), SHUTDOWN_GRACE);
+    EssentialTask::ClientListener.run(serving).await?;
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use keystead_background::{EssentialTask, Job};
 use keystead_gateways::tang::{Cluster, RateLimit, TangService};
 use keystead_net::listener::Listener;
 use keystead_net::proxies::Proxies;
@@ -64,9 +65,10 @@ pub(super) async fn run(arguments: ServeArguments, endpoints: Vec<String>) -> Re
     ));
     arguments.monitoring.start(service.clone()).await;
     print_line(&format!("Serving Tang on {}", listener.address()))?;
-    let probed = service.clone();
-    tokio::spawn(async move { probed.probe().await });
-    listener.serve(service, Box::pin(signals.recv()), SHUTDOWN_GRACE).await;
+    let _probe =
+        Job::GatewayProbe.spawn(service.clone(), |service| async move { service.probe().await });
+    let serving = listener.serve(service, Box::pin(signals.recv()), SHUTDOWN_GRACE);
+    EssentialTask::ClientListener.run(serving).await?;
     Ok(())
 }
 

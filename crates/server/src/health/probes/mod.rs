@@ -11,6 +11,7 @@ mod renewal;
 mod service;
 mod setup;
 mod space;
+mod tasks;
 
 use keystead_health::Finding;
 use keystead_types::UnixMillis;
@@ -23,6 +24,7 @@ use crate::readiness::Readiness;
 pub(super) fn of_process(readiness: &Readiness, now: UnixMillis) -> Vec<Finding> {
     let mut found = certificates::of_process(readiness, now);
     found.extend(healing::waits(readiness));
+    found.extend(tasks::find());
     found
 }
 
