@@ -112,6 +112,22 @@ def test_commands_pass_over_the_first_machine(cluster, tmp_path, fault):
             assert run("cluster", "status", "--address", address).returncode == 1
 
 
+@pytest.mark.parametrize("command", ["cluster status", "cluster report"])
+def test_a_status_does_not_wait_for_the_health_of_a_hanging_member(cluster, command):
+    """The reason tells that the node has waited only for its short request for the version."""
+    first, second, third = cluster.settle().nodes
+    first.lead()
+
+    def has_given_up_early():
+        health = json.loads(first.done(*command.split(), "--json"))["Health"]
+        reasons = {one["Member"]: one["Reason"] for one in health["NotAsked"]}
+        return second.name in health["Asked"] and "its version" in reasons[third.name]
+
+    with silent(third):
+        # On a busy machine, a second member may be slow too.
+        eventually(has_given_up_early, 30, first.last_words)
+
+
 def test_running_commands_outlast_their_machine(cluster, tmp_path):
     first, second, _ = cluster.settle().nodes
     second.lead()

@@ -565,10 +565,11 @@ impl AdminService {
             report.expiring.extend(self.readiness.certificates.expiring());
             let (view, transit) = (self.region(region)?.view(), self.readiness.transit.as_ref());
             report.widened_access = Some(widened_access::report(&view, transit));
-            let production =
-                production::report(self.served_region(region)?, &self.readiness).await?;
-            let health = keystead_server::health::of_cluster(&self.readiness).await.encode();
-            Ok(proto::ReportResponse { production, health, ..report })
+            let (production, health) = tokio::join!(
+                production::report(self.served_region(region)?, &self.readiness),
+                keystead_server::health::of_responsive_members(&self.readiness),
+            );
+            Ok(proto::ReportResponse { production: production?, health: health.encode(), ..report })
         })
         .await
     }

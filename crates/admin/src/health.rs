@@ -34,8 +34,8 @@ impl AdminService {
         if !input.with_health {
             return Ok(listing.await);
         }
-        let (listed, answer) =
-            tokio::join!(listing, keystead_server::health::of_cluster(&self.readiness));
+        let health = keystead_server::health::of_responsive_members(&self.readiness);
+        let (listed, answer) = tokio::join!(listing, health);
         Ok(MembersResponse { health: answer.encode(), ..listed })
     }
 }

@@ -1,13 +1,15 @@
 //! Asks the other members for their findings, and answers them. None of this needs a quorum.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, join_all};
 use keystead_health::Answer;
 use keystead_raft::traits::NoAnswer;
-use keystead_raft::{MemberStatus, Node};
+use keystead_raft::{Member, MemberStatus, Node};
 use tokio::time::timeout;
 
 use super::own;
@@ -33,21 +35,62 @@ fn answer(readiness: Option<Arc<Readiness>>) -> BoxFuture<'static, Result<Bytes,
 
 /// Returns the health of the whole cluster, within `TIMEOUT`.
 pub fn of_cluster(readiness: &Arc<Readiness>) -> BoxFuture<'_, Answer> {
-    Box::pin(async move {
-        let (own, others) = tokio::join!(own::check_and_look(readiness), ask_others(readiness));
-        Answer::merge(others.into_iter().chain([own]))
-    })
+    Box::pin(gather(readiness, std::future::ready(Vec::new()).boxed().shared()))
 }
 
-async fn ask_others(readiness: &Readiness) -> Vec<Answer> {
+/// Like [`of_cluster`], for a call that has another purpose, and that a hanging member must not
+/// delay. It stops waiting for the members that fail the short request for their version.
+pub fn of_responsive_members(readiness: &Arc<Readiness>) -> BoxFuture<'_, Answer> {
+    let unresponsive = async {
+        let Some(node) = own::node(readiness) else { return Vec::new() };
+        let infos = node.member_infos().await.into_iter();
+        infos.filter(|(_, info)| info.is_none()).map(|(member, _)| member).collect()
+    };
+    Box::pin(gather(readiness, unresponsive.boxed().shared()))
+}
+
+/// Resolves to the members whose answers are no longer waited for.
+type Unresponsive<'a> = Shared<BoxFuture<'a, Vec<Member>>>;
+
+async fn gather(readiness: &Arc<Readiness>, unresponsive: Unresponsive<'_>) -> Answer {
+    let (own, others) =
+        tokio::join!(own::check_and_look(readiness), ask_others(readiness, unresponsive));
+    Answer::merge(others.into_iter().chain([own]))
+}
+
+async fn ask_others(readiness: &Readiness, unresponsive: Unresponsive<'_>) -> Vec<Answer> {
     let Some(node) = own::node(readiness) else {
         let seeds = readiness.health.notes().seeds.join(", ");
         let whom = if seeds.is_empty() { seeds } else { format!(" ({seeds})") };
         let reason = format!("this node is {}", readiness.not_started_reason());
         return vec![Answer::missing(format!("the other members{whom}"), reason)];
     };
-    let questions = Vec::from_iter(others(node).into_iter().map(|one| ask(readiness, node, one)));
+    let mut questions = Vec::new();
+    for other in others(node) {
+        questions.push(ask_if_responsive(readiness, node, other, unresponsive.clone()));
+    }
     join_all(questions).await
+}
+
+async fn ask_if_responsive(
+    readiness: &Readiness,
+    node: &Node,
+    other: MemberStatus,
+    unresponsive: Unresponsive<'_>,
+) -> Answer {
+    let member = other.member.clone();
+    let mut asking = pin!(ask(readiness, node, other));
+    let is_unresponsive = tokio::select! {
+        biased;
+        answer = &mut asking => return answer,
+        members = unresponsive => members.contains(&member),
+    };
+    // Nobody answers a node that was removed, and `ask` says so.
+    if is_unresponsive && !was_removed(readiness) {
+        let reason = "it is down, sealed or cut off (it has not even told its version)";
+        return Answer::missing(member.name, reason);
+    }
+    asking.await
 }
 
 async fn ask(readiness: &Readiness, node: &Node, other: MemberStatus) -> Answer {
