@@ -13,9 +13,9 @@ import hvac
 import pytest
 import urllib3
 from grpc_health.v1 import health_pb2, health_pb2_grpc
-from kmip.core.enums import CryptographicAlgorithm
 from kmip.pie.client import ProxyKmipClient
 from protocols.kmip.kmip_site import enrol
+from protocols.kmip.ttlv import Refusal
 from protocols.kubernetes.plugin import Plugin
 from protocols.tang.tang_site import gateway_of
 from protocols.xks.test_xks import Xks
@@ -205,8 +205,8 @@ def test_a_node_without_a_quorum_turns_its_clients_away(cluster, tmp_path):
     def pykmip(*hosts):
         return ProxyKmipClient(",".join(hosts), port, *client.files, config_file=os.devnull)
 
-    with pykmip(KMIP_HOSTS[0]) as connected:
-        key = connected.create(CryptographicAlgorithm.AES, 256)
+    with client.connect(first) as busy:
+        key = busy.create()
         with dead(second), dead(third), first.channel() as channel:
             eventually(lambda: not first.is_ready, 60, first.last_words)
             assert vault.sys.read_health_status().status_code == 503
@@ -214,7 +214,9 @@ def test_a_node_without_a_quorum_turns_its_clients_away(cluster, tmp_path):
             assert answer.status == answer.NOT_SERVING
             assert first.name in output(run("cluster", "status"))
             eventually(lambda: not is_listening(port), 60, first.last_words)
-            assert connected.proxy.socket.recv(1) == b""
+            with pytest.raises(Refusal, match="GENERAL_FAILURE"):
+                busy.get(key)
+            assert busy.reader.read(1) == b""
             first.pause()
     # The pause keeps the first node in its outage while the others recover.
     try:
@@ -223,6 +225,18 @@ def test_a_node_without_a_quorum_turns_its_clients_away(cluster, tmp_path):
     finally:
         first.resume()
     eventually(functools.partial(fetches, pykmip(KMIP_HOSTS[0]), key), 60, first.last_words)
+
+
+def test_an_idle_kmip_connection_outlasts_a_time_without_a_quorum(cluster):
+    """Ceph's gateway never connects again."""
+    first, second, third = cluster.settle().nodes
+    with enrol(first, "gateway").connect(first) as idle:
+        key = idle.create()
+        with silent(second), silent(third):
+            eventually(lambda: not is_listening(first.kmip_port), 60, first.last_words)
+        cluster.settle()
+        eventually(lambda: is_listening(first.kmip_port), 60, first.last_words)
+        assert len(idle.get(key)) == 32
 
 
 def fetches(client, key):

@@ -29,6 +29,8 @@ pub struct Answer {
     pub response: Vec<u8>,
     /// Whether the client is no longer known, so that its connection must end.
     pub ends_connection: bool,
+    /// Whether an item has ended in General Failure, which another node may not have.
+    pub has_general_failure: bool,
 }
 
 /// Returns the length of the request message that begins with these bytes.
@@ -72,10 +74,13 @@ pub async fn answer<'a>(
             let fault = scope().record_failure("Unknown", fault).await;
             count("Unknown", Some(&fault));
             let ends_connection = fault.reason == Reason::AuthenticationNotSuccessful;
-            return Answer { response: refusal(request, &fault), ends_connection };
+            let has_general_failure = fault.reason == Reason::GeneralFailure;
+            let response = refusal(request, &fault);
+            return Answer { response, ends_connection, has_general_failure };
         }
     };
     let (mut placeholder, mut responses, mut ends_connection) = (None, Vec::new(), false);
+    let mut has_general_failure = false;
     for item in items {
         let (head, scope) = (ItemHead::of(&item.value), scope());
         let now = scope.now().seconds().cast_signed();
@@ -97,12 +102,13 @@ pub async fn answer<'a>(
         };
         room = room.saturating_sub(size);
         responses.push(item);
+        has_general_failure |= reason == Some(Reason::GeneralFailure);
         ends_connection = reason == Some(Reason::AuthenticationNotSuccessful);
         if ends_connection || (reason.is_some() && !continues_after_error) {
             break;
         }
     }
-    Answer { response: response(minor, responses), ends_connection }
+    Answer { response: response(minor, responses), ends_connection, has_general_failure }
 }
 
 /// Returns the response item, and its size.

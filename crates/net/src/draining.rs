@@ -19,11 +19,6 @@ impl OpenConnections {
         Drain { signal: self.signal.child_token(), _open: self.tracker.token() }
     }
 
-    /// Drains the connections that are open now, but no later ones.
-    pub(crate) fn drain_present(&mut self) {
-        std::mem::take(&mut self.signal).cancel();
-    }
-
     /// Drains all connections, and waits until they are closed.
     pub(crate) async fn drain(self) {
         self.signal.cancel();

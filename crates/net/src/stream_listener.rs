@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -37,6 +38,7 @@ pub struct Connection {
     pub peer: IpAddr,
     slot: Arc<Slot>,
     drain: Drain,
+    is_port_closed: Arc<AtomicBool>,
 }
 
 impl Connection {
@@ -45,7 +47,12 @@ impl Connection {
         self.slot.mark_known();
     }
 
-    /// Returns a future that resolves when the listener stops, or closes its port.
+    /// Whether the listener refuses new connections at present.
+    pub fn is_port_closed(&self) -> bool {
+        self.is_port_closed.load(Ordering::Relaxed)
+    }
+
+    /// Returns a future that resolves when the listener stops.
     pub fn stopping(&self) -> impl Future<Output = ()> + use<> {
         self.drain.begun()
     }
@@ -57,7 +64,7 @@ pub enum PortState {
     Open,
     /// New connections wait for their handshake until the port opens or closes. Open ones stay.
     Waiting,
-    /// New connections are refused, and open ones end after their current request.
+    /// New connections are refused. Open ones stay, because some clients never connect again.
     Closed,
 }
 
@@ -108,7 +115,8 @@ impl StreamListener {
         let _watching = self.tls.watch();
         let acceptor = TlsAcceptor::from(self.tls.server_config());
         let slots = Slots::new(self.address, S::MAX_CONNECTIONS, STRANGER_SLOTS);
-        let mut connections = OpenConnections::default();
+        let connections = OpenConnections::default();
+        let is_port_closed = Arc::new(AtomicBool::new(false));
         let (mut listener, mut state) = (Some(self.listener), PortState::Waiting);
         let mut has_more_states = true;
         loop {
@@ -119,16 +127,14 @@ impl StreamListener {
                 next = states.next(), if has_more_states => {
                     match next {
                         None => has_more_states = false,
-                        Some(PortState::Closed) => {
-                            listener = None;
-                            connections.drain_present();
-                        }
+                        Some(PortState::Closed) => listener = None,
                         Some(PortState::Open) if listener.is_none() => {
                             listener = reopen(self.address, state != PortState::Open).await;
                         }
                         Some(_) => {}
                     }
                     state = next.unwrap_or(state);
+                    is_port_closed.store(state == PortState::Closed, Ordering::Relaxed);
                     continue;
                 }
                 accepted = accept_if_open(open, &slots) => accepted,
@@ -138,13 +144,15 @@ impl StreamListener {
             let (service, acceptor, proxies) =
                 (service.clone(), acceptor.clone(), self.proxies.clone());
             let (own_slot, drain) = (slot.clone(), connections.add());
+            let is_port_closed = is_port_closed.clone();
             let serving = Box::pin(async move {
                 let Some((stream, peer)) = read_client_address(stream, peer, &proxies).await else {
                     return;
                 };
                 match handshake(stream, &acceptor).await {
                     Ok(Some(stream)) => {
-                        service.serve(Connection { stream, peer, slot, drain }).await
+                        let connection = Connection { stream, peer, slot, drain, is_port_closed };
+                        service.serve(connection).await
                     }
                     Ok(None) => {}
                     Err(error) => service.report_failed_handshake(peer, &error),

@@ -254,7 +254,9 @@ impl Client<'_> {
                 }
             };
             timeout(STEP_TIMEOUT, write(connection, &answer.response)).await??;
-            if answer.ends_connection {
+            // A client with a list of servers moves on only if it must connect again.
+            let should_move_on = answer.has_general_failure && connection.is_port_closed();
+            if answer.ends_connection || should_move_on {
                 return Ok(());
             }
         }
@@ -299,7 +301,12 @@ impl Drop for Client<'_> {
 }
 
 fn last_answer(request: &[u8], fault: &Fault) -> kmip::Answer {
-    kmip::Answer { response: kmip::refusal(request, fault), ends_connection: true }
+    let has_general_failure = fault.reason == Reason::GeneralFailure;
+    kmip::Answer {
+        response: kmip::refusal(request, fault),
+        ends_connection: true,
+        has_general_failure,
+    }
 }
 
 /// People see the reason in the client's own log, which they would not after a TLS alert.
