@@ -8,6 +8,7 @@ use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::arguments::ShowRegionArguments;
+use crate::command_line::spellings;
 
 pub async fn show(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.region_name() };
@@ -39,7 +40,11 @@ pub async fn show(ShowRegionArguments { region, output }: ShowRegionArguments) -
         facts["Archives"] = archives.collect();
         return output::print_object(true, &facts);
     }
-    let copies = facts.as_object_mut().and_then(|facts| facts.remove("Copies"));
+    let copies = if spellings::is_called_as("backup schedule") {
+        facts.get("Copies").cloned()
+    } else {
+        facts.as_object_mut().and_then(|facts| facts.remove("Copies"))
+    };
     output::print_object(false, &facts)?;
     let copies =
         copies.iter().filter_map(Value::as_array).flatten().map(|it| ("Copies", it.clone()));

@@ -37,6 +37,13 @@ pub const MOVED: [(&str, &str); 18] = [
 /// The id of `--tls-key` in a command for operators.
 const OPERATOR_KEY: &str = "operator_key";
 
+/// Whether this process was called by the `earlier` path of a command. Scripts of that time read
+/// its table, so it also prints the rows and headings that the present path has replaced.
+pub fn is_called_as(earlier: &str) -> bool {
+    let mut given = std::env::args_os().skip(1);
+    earlier.split(' ').all(|word| given.next().is_some_and(|given| given == word))
+}
+
 pub(super) fn add_aliases(command: Command) -> Command {
     let has_kms_key = tree::option(&command, "key").is_some();
     command.mut_args(|argument| match argument.get_long() {

@@ -18,6 +18,7 @@ use self::trail::TrailFindings;
 use crate::access::explain::OutputArguments;
 use crate::arguments::NodeArguments;
 use crate::audit::source::Source;
+use crate::command_line::spellings;
 
 /// Arguments of `keystead cluster report`.
 #[derive(Args)]
@@ -126,6 +127,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
     output::print_escaped("")?;
     print_section("Access keys of roots", &access_keys, &root)?;
     output::print_escaped("")?;
+    if spellings::is_called_as("report") {
+        print_section(EARLIER_REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
+        output::print_escaped("")?;
+    }
     let title =
         if corrected.is_empty() { "Policy statements to review" } else { REINTERPRETED_HEADING };
     print_section(title, &REINTERPRETED_COLUMNS, &corrected)?;
@@ -217,6 +222,8 @@ fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
 
 /// The heading for policy statements that the first Keystead release evaluated differently.
 pub(crate) const REINTERPRETED_HEADING: &str = "Statements that 0.1.0 read otherwise";
+/// That heading up to release 0.5.0.
+const EARLIER_REINTERPRETED_HEADING: &str = "Statements that the first release read otherwise";
 
 pub(crate) const REINTERPRETED_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
