@@ -212,6 +212,12 @@ impl Kit {
         self.succession.operator_cas_with(self.operator_ca.certificate())
     }
 
+    /// Returns the oldest release that can install the machines' folders. `cluster install` began
+    /// with 0.5.0.
+    pub fn minimum_release(&self) -> &'static str {
+        if self.needs_release_0_6() { "0.6.0" } else { "0.5.0" }
+    }
+
     /// Returns the CA from which this machine renews its certificate, if it does.
     pub fn issuer_for(&self, host: &str) -> Result<Option<Secret>> {
         match &self.certificates {

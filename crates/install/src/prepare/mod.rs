@@ -212,10 +212,21 @@ fn summary_to_json(kit: &Kit, arguments: &PrepareArguments) -> Value {
     json!({
         "AccountId": kit.member.account,
         "Region": kit.region,
+        "MinimumRelease": kit.minimum_release(),
         "Machines": Vec::from_iter(machines),
         "Profile": path(PROFILE),
         "RecoveryKit": arguments.drill.is_none().then(|| path(KIT_FILE)),
     })
+}
+
+fn release_summary(kit: &Kit, arguments: &PrepareArguments) -> String {
+    let release = kit.minimum_release();
+    // The kit does not know which release its cluster runs by now.
+    let of_cluster =
+        if arguments.kit.is_some() { ", and none older than the cluster has run" } else { "" };
+    format!(
+        "The machines need Keystead {release} or later{of_cluster}; check with `keystead --version`."
+    )
 }
 
 fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
@@ -235,6 +246,7 @@ fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
         lines.push(renewal_summary(kit)?);
         lines.extend(arguments.renewal.further_steps());
     }
+    lines.push(release_summary(kit, arguments));
     lines.push("\nInstall the folders in this order:".into());
     let adds_machines = !arguments.add_machine.is_empty();
     for (host, option) in installations(kit, arguments) {
