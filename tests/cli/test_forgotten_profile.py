@@ -3,7 +3,10 @@
 import subprocess
 
 import pytest
+from cluster.test_finding_a_node import machines_of, write_profile
+from support import ports
 from support.audit_trail import development_node
+from support.cluster import running
 from support.node import ACCOUNT, EXPORT, REGION, binary, clean_environment
 from support.typist import Typist
 
@@ -35,15 +38,24 @@ def test_the_printed_lines_override_the_profile(server, trial, profile):
     assert (count_keys(server), count_keys(trial)) == (in_production, in_trial + 1)
 
 
-@pytest.mark.parametrize(
-    "line", ["key create", "user list", "token", "status", "audit search", "encrypt --key a b"]
-)
+@pytest.mark.parametrize("line", ["key create", "user create ann", "account create 970000000098"])
 def test_a_user_at_a_terminal_can_decline(server, trial, profile, tmp_path, line):
     before = count_keys(server)
     person = Typist(f"{binary()} {line}", tmp_path, trial.shell(**profile))
     assert person.answer(["no"]) == 1 and "nothing was changed" in person.said, person.said
     assert server.endpoint in person.said and trial.endpoint in person.said
     assert count_keys(server) == before
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["key list", "user list", "token", "encrypt --key {key} aws-config", "key describe {key}"],
+)
+def test_a_command_that_changes_nothing_only_warns(server, trial, profile, tmp_path, line):
+    key = server.client().create_key()["KeyMetadata"]["KeyId"]
+    person = Typist(f"{binary()} {line.format(key=key)}", tmp_path, trial.shell(**profile))
+    assert (person.answer(["no"]), person.answered) == (0, 0), person.said
+    assert "AWS_ENDPOINT_URL_KMS is not used" in person.said
 
 
 @pytest.mark.parametrize(
@@ -55,14 +67,63 @@ def test_a_user_at_a_terminal_can_decline(server, trial, profile, tmp_path, line
         ('{create} --profile "$KEYSTEAD_PROFILE"', []),
         ("{create} --endpoint-url {production}", []),
         ("AWS_ENDPOINT_URL_KMS={production}/ {create}", []),
+        ("AWS_ENDPOINT_URL_KMS=http://127.0.0.1:{port} {create}", []),
     ],
 )
 def test_the_profile_counts_otherwise(server, trial, profile, tmp_path, line, answers):
     before = count_keys(server)
-    line = line.format(create=f"{binary()} key create", production=server.endpoint)
+    create = f"{binary()} key create"
+    line = line.format(create=create, production=server.endpoint, port=server.port)
     person = Typist(line, tmp_path, trial.shell(**profile))
     assert (person.answer(answers), person.answered) == (0, len(answers)), person.said
     assert count_keys(server) == before + 1
+
+
+@pytest.fixture(scope="module")
+def production():
+    with running(size=1) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def is_asked(production, tmp_path):
+    """Runs a command at a terminal, with a profile as `cluster prepare` writes it. The profile also
+    lists a machine that is down."""
+    [port] = ports.take(1)
+    write_profile(tmp_path, production, [*machines_of(production), ("127.0.0.1", port, port)])
+
+    def is_asked(line, endpoint):
+        shell = clean_environment(KEYSTEAD_PROFILE=str(tmp_path), AWS_ENDPOINT_URL_KMS=endpoint)
+        person = Typist(f"{binary()} {line}", tmp_path, shell)
+        assert person.answer(["no"]) == person.answered, person.said
+        return person.answered == 1
+
+    is_asked.machine_that_is_down = f"https://127.0.0.1:{port}"
+    return is_asked
+
+
+def test_another_name_of_the_same_cluster_causes_no_question(production, is_asked, tmp_path):
+    other_name = f"https://localhost:{production.nodes[0].port}"
+    assert not is_asked("key create", other_name)
+    assert not is_asked("key create", is_asked.machine_that_is_down)
+    (tmp_path / "aws-config").write_text(
+        (tmp_path / "aws-config").read_text().partition("aws_access_key_id")[0]
+    )
+    assert not is_asked("account create 970000000099", other_name)
+
+
+def test_an_operator_is_asked_only_before_a_change(trial, is_asked):
+    assert not is_asked("status", trial.endpoint)
+    assert not is_asked("audit search", trial.endpoint)
+    assert is_asked("root-key rotate-domain-key", trial.endpoint)
+
+
+def test_a_shared_ca_does_not_make_two_clusters_one(production, is_asked, tmp_path):
+    with running(size=1) as staging:
+        endpoint = staging.nodes[0].endpoint
+        assert is_asked("key create", endpoint)
+        (tmp_path / "ca.pem").write_bytes(production.authority.pem + staging.authority.pem)
+        assert is_asked("key create", endpoint)
 
 
 def test_a_script_with_yes_is_not_asked_at_a_terminal(server, trial, profile, tmp_path):

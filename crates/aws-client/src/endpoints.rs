@@ -8,9 +8,8 @@ use http::Uri;
 
 pub use crate::endpoint_check::Unconfirmed;
 use crate::endpoint_check::{OtherService, confirm};
-use crate::profile_folder;
 use crate::settings::{self, parse_endpoint};
-use crate::shared_files::{SharedFiles, config_path, read_if_present, variable};
+use crate::shared_files::{config_path, read_if_present, variable};
 use crate::transport::NoConnection;
 use crate::warning::warn;
 
@@ -80,23 +79,6 @@ pub async fn of_separate_sts() -> Result<Option<Uri>> {
     settings::check_endpoint_of_profile("sts")?;
     let (sts, kms) = (settings::endpoint_of_profile("sts")?, settings::endpoint_of_profile("kms")?);
     accept_from_profile(sts.filter(|sts| Some(sts) != kms.as_ref())).await
-}
-
-/// `KEYSTEAD_PROFILE` and `AWS_ENDPOINT_URL_KMS` name different endpoints. The profile's counts.
-pub struct Conflict {
-    pub of_profile: Uri,
-    pub of_variable: Uri,
-}
-
-/// `AWS_ENDPOINT_URL` causes no conflict, because it often names an S3 store. Neither does a profile
-/// that cannot be read: the command reports that when it needs the profile.
-pub fn find_conflict() -> Option<Conflict> {
-    let folder = profile_folder::implied()?;
-    let of_variable = parse_endpoint(&std::env::var("AWS_ENDPOINT_URL_KMS").ok()?).ok()?;
-    let url = SharedFiles::of_folder(&folder).ok()?.endpoint(&folder, "kms")?;
-    let of_profile = parse_endpoint(&url).ok()?;
-    let differs = of_profile.authority() != of_variable.authority();
-    differs.then_some(Conflict { of_profile, of_variable })
 }
 
 fn of_variables(service: &str) -> Option<String> {

@@ -4,6 +4,7 @@
 
 mod client;
 pub mod client_settings;
+pub mod conflict;
 mod credential_chain;
 mod credentials;
 mod endpoint_check;

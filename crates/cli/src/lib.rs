@@ -104,7 +104,9 @@ fn parse_arguments(commit: &str) -> (Command, Option<String>) {
             std::process::exit(0)
         }
         Ok(Request::Run { matches, wants_json, alias_tip }) => {
-            profile_conflict::note_yes(&matches);
+            if command_line::changes::is_unconfirmed_change(&matches) {
+                profile_conflict::expect_change();
+            }
             if wants_json {
                 output::print_results_as_json();
             }

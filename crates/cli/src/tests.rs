@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 
-use crate::command_line::{self, Request, examples, spellings, tree};
+use crate::command_line::{self, Request, changes, examples, spellings, tree};
 use crate::commands::{Arguments, program};
 
 fn split(line: &str) -> Vec<OsString> {
@@ -228,4 +228,41 @@ fn an_incomplete_command_gets_its_examples() {
         panic!("the command needs a user, a group or a role");
     };
     assert!(mistake.advice.contains("Examples:") && mistake.advice.contains("--user"));
+}
+
+#[test]
+fn the_commands_without_a_change_exist_and_need_no_confirmation() {
+    let program = program();
+    let commands: BTreeMap<String, &Command> = tree::runnable(&program, "").into_iter().collect();
+    for path in changes::WITHOUT_CHANGE {
+        let command = commands.get(*path).unwrap_or_else(|| panic!("{path} is no command"));
+        assert!(tree::option(command, "yes").is_none(), "{path} has --yes");
+    }
+}
+
+#[test]
+fn options_decide_whether_a_line_is_an_unconfirmed_change() {
+    for (line, expected) in [
+        ("key list", false),
+        ("status", false),
+        ("key create", true),
+        ("key schedule-deletion alias/a", true),
+        ("key schedule-deletion alias/a --yes", false),
+        ("apply --file a.toml", true),
+        ("apply --file a.toml --dry-run", false),
+        ("credentials revoke --user ann --plan", false),
+        ("migrate --from https://a.example --from-transit transit --plan", false),
+        ("bench", true),
+        ("bench --key alias/a", false),
+        ("cluster salvage a.backup", false),
+        ("cluster salvage a.backup --all", true),
+        ("cluster salvage a.backup --key 1234abcd-12ab-34cd-56ef-1234567890ab", true),
+    ] {
+        let words = split(&format!("keystead {line}"));
+        let Ok(Request::Run { matches, .. }) = command_line::parse(&Arguments::command, words)
+        else {
+            panic!("{line} runs no command");
+        };
+        assert_eq!(changes::is_unconfirmed_change(&matches), expected, "{line}");
+    }
 }

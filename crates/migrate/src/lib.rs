@@ -108,7 +108,7 @@ pub struct MigrateArguments {
 
 pub async fn run(arguments: MigrateArguments) -> Result<()> {
     arguments.profile.select();
-    profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
+    profile_conflict::confirm(arguments.endpoint_url.as_deref()).await?;
     let mut report = Report::default();
     let migrated = migrate(&arguments, &mut report).await;
     // After a failure, a script still needs to know which keys were copied.

@@ -19,7 +19,7 @@ pub(super) struct EndpointArguments {
 impl EndpointArguments {
     pub async fn connect(&self) -> Result<Client> {
         self.profile.select();
-        profile_conflict::confirm(self.endpoint_url.as_deref())?;
+        profile_conflict::confirm(self.endpoint_url.as_deref()).await?;
         let client = Client::from_environment(self.endpoint_url.as_deref()).await?;
         if self.endpoint_url.is_none()
             && let Ok(url) = std::env::var("AWS_ENDPOINT_URL_IAM")

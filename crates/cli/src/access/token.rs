@@ -10,7 +10,7 @@ use http::Response;
 use keystead_aws_client::{Client, endpoints, json_string_field, sts};
 use keystead_crypto::bearer_token;
 use keystead_terminal::prompt::eprint_line;
-use keystead_terminal::{ProfileArguments, output, profile_conflict};
+use keystead_terminal::{ProfileArguments, output};
 use serde_json::json;
 
 /// The timeout for asking a node whether the token needs a proof.
@@ -37,7 +37,6 @@ pub struct TokenArguments {
 
 pub async fn run(arguments: TokenArguments) -> Result<()> {
     arguments.profile.select();
-    profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
     let endpoint = match arguments.endpoint_url {
         None => endpoints::of_separate_sts().await?.map(|url| url.to_string()),
         given => given,

@@ -90,7 +90,7 @@ impl NodeArguments {
             return Ok(AdminClient::connect_remote(&node).await?);
         }
         let is_local = self.data_dir.is_some() || self.config.is_some();
-        if !is_local && let Some(folder) = self.profile_folder()? {
+        if !is_local && let Some(folder) = self.profile_folder().await? {
             let mut client = self.connect_by_profile(&folder, subject).await?;
             if self.cert.is_none() {
                 profile_renewal::renew_if_due(&mut client, &folder).await;
@@ -111,7 +111,7 @@ impl NodeArguments {
     }
 
     /// A variable is easily forgotten, so it never wins silently over a node on this machine.
-    fn profile_folder(&self) -> Result<Option<PathBuf>> {
+    async fn profile_folder(&self) -> Result<Option<PathBuf>> {
         if let Some(folder) = &self.profile {
             return Ok(Some(folder.into()));
         }
@@ -132,7 +132,7 @@ impl NodeArguments {
                 )]);
             }
         }
-        profile_conflict::confirm(self.address.as_deref())?;
+        profile_conflict::confirm(self.address.as_deref()).await?;
         Ok(Some(folder))
     }
 

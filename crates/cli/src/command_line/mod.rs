@@ -1,6 +1,7 @@
 //! What all commands share on the command line: the help with its examples, `--json`, the earlier
 //! spellings, and the advice after a mistake.
 
+pub mod changes;
 pub mod completions_and_man;
 pub mod examples;
 mod help;

@@ -156,7 +156,7 @@ impl KeyArguments {
 pub async fn run(arguments: KeyArguments) -> Result<()> {
     arguments.profile.select();
     if !arguments.is_for_operator() {
-        profile_conflict::confirm(arguments.endpoint_url.as_deref())?;
+        profile_conflict::confirm(arguments.endpoint_url.as_deref()).await?;
     } else if arguments.endpoint_url.is_some() {
         warn([
             "--endpoint-url is not used: this command calls a node as its operator, and covers \

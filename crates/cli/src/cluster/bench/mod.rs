@@ -63,7 +63,7 @@ pub struct BenchArguments {
 
 pub async fn run(arguments: BenchArguments) -> Result<()> {
     arguments.profile.select();
-    profile_conflict::confirm(arguments.endpoint_url.first().map(String::as_str))?;
+    profile_conflict::confirm(arguments.endpoint_url.first().map(String::as_str)).await?;
     if arguments.operation == Operation::GenerateDataKey && arguments.bytes > MAX_DATA_KEY_BYTES {
         bail!("--bytes: a data key has at most {MAX_DATA_KEY_BYTES} bytes");
     }

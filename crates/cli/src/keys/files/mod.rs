@@ -16,7 +16,7 @@ use keystead_terminal::input_file::{self, named};
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::output_file::{OutputFile, is_standard_output};
 use keystead_terminal::prompt::eprint_line;
-use keystead_terminal::{ProfileArguments, profile_conflict, signals};
+use keystead_terminal::{ProfileArguments, signals};
 
 use crate::arguments::{parse_pair, to_context};
 
@@ -78,7 +78,6 @@ struct CommonArguments {
 pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
     let EncryptArguments { file, keys, context, sign, out, common } = arguments;
     common.profile.select();
-    profile_conflict::confirm(common.endpoint_url.as_deref())?;
     let out = output_path(out, file.as_deref(), |file| file.with_added_extension(EXTENSION))?;
     ensure!(
         out.is_some() || !stdout().is_terminal(),
@@ -99,7 +98,6 @@ pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
 pub async fn decrypt(arguments: DecryptArguments) -> Result<()> {
     let DecryptArguments { file, keys, context, out, common } = arguments;
     common.profile.select();
-    profile_conflict::confirm(common.endpoint_url.as_deref())?;
     let out = output_path(out, file.as_deref(), |file| match file.extension() {
         Some(extension) if extension == EXTENSION => file.with_extension(""),
         _ => file.with_added_extension("decrypted"),

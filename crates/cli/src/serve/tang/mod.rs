@@ -117,7 +117,7 @@ pub async fn run(TangArguments { endpoints, profile, command }: TangArguments) -
     profile.select();
     let client = async || {
         ensure!(endpoints.len() <= 1, "only `keystead tang serve` takes several endpoints");
-        profile_conflict::confirm(endpoints.first().map(String::as_str))?;
+        profile_conflict::confirm(endpoints.first().map(String::as_str)).await?;
         Client::from_environment(endpoints.first().map(String::as_str)).await
     };
     match command {
