@@ -14,6 +14,7 @@ mod target;
 mod transit;
 mod vault_access;
 mod vault_api;
+mod vault_list;
 
 use std::path::PathBuf;
 

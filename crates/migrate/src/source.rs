@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use keystead_aws_client::transport::tls_config_with_system_cas;
 use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::pager;
@@ -108,9 +108,20 @@ impl Source {
                 if let Some(marker) = marker {
                     input["Marker"] = marker.into();
                 }
-                let page = self.call(operation, &input).await?;
-                let items = page[member].as_array().cloned().unwrap_or_default();
-                Ok((items, page["NextMarker"].as_str().map(str::to_owned)))
+                let mut page = self.call(operation, &input).await?;
+                // Some emulators leave out an empty list.
+                let items: Option<Vec<Value>> = page
+                    .get_mut(member)
+                    .map_or(Ok(None), |items| serde_json::from_value(items.take()))
+                    .with_context(|| {
+                        format!("the answer to {operation} has no list in {member}")
+                    })?;
+                let next = page["NextMarker"].as_str().filter(|marker| !marker.is_empty());
+                ensure!(
+                    next.is_some() || page["Truncated"] != true,
+                    "cannot read {operation} to its end: a page is truncated, but has no NextMarker"
+                );
+                Ok((items.unwrap_or_default(), next.map(str::to_owned)))
             }
         })
         .await

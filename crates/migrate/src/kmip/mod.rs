@@ -4,7 +4,7 @@ mod source;
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_aws_client::{Client, error_code};
@@ -14,7 +14,7 @@ use keystead_kmip_wire::codes::{ObjectType, State};
 use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_kmip_wire::{tags, take_key_value_attributes};
 use keystead_review_api::stored_keys::ImportStoredKey;
-use keystead_terminal::output::{print_escaped, print_line, print_table};
+use keystead_terminal::output::{escape_controls, print_escaped, print_line, print_table};
 use keystead_terminal::prompt::{self, confirm};
 use serde_json::json;
 
@@ -37,6 +37,13 @@ struct Step {
     note: String,
 }
 
+struct Plan {
+    /// The oldest object comes first, so that Locate keeps its order.
+    steps: Vec<Step>,
+    /// What shows that the server has objects that it does not list.
+    gap: Option<String>,
+}
+
 pub(super) async fn run(
     arguments: &MigrateArguments,
     address: &str,
@@ -55,14 +62,14 @@ pub(super) async fn run(
             .await
             .with_context(|| format!("connect to {address}"))
     };
-    let (steps, unlisted) = plan(connect().await?, &arguments.keys)
+    let Plan { steps, gap } = plan(connect().await?, &arguments.keys)
         .await
         .with_context(|| format!("read the objects at {address}"))?;
     print_line(&format!("From {address}, to {key_arn}:\n"))?;
     let columns = ["Action", "Id", "Type", "State", "Names", "Notes"];
     report.show_plan(&columns, "Id", steps.iter().map(Step::row).collect())?;
     if steps.is_empty() {
-        if unlisted == 0 {
+        if gap.is_none() {
             return print_line("The old server shows no objects to this certificate.");
         }
         // The plan lacks objects that exist, so it shows as a table without rows.
@@ -70,6 +77,7 @@ pub(super) async fn run(
     }
     let count = |action| steps.iter().filter(|step| step.action == action).count();
     let mut failed = count(Action::Fail);
+    let mut checked = Ok(());
     if count(Action::Copy) > 0 && !arguments.plan {
         confirm(
             arguments.yes,
@@ -95,33 +103,33 @@ pub(super) async fn run(
             }
         }
         if arguments.keys.is_empty() {
-            prompt::warn(warning_of_new_objects(&mut source, &steps).await);
+            checked = warn_of_new_objects(&mut source, &steps).await;
         }
     }
-    ensure!(
-        unlisted == 0,
-        "the old server counts {unlisted} more objects than it lists; name them with --key"
-    );
+    if let Some(gap) = gap {
+        bail!("{gap}; name them with --key");
+    }
     ensure!(
         failed == 0,
         "{failed} of {} objects cannot be copied; keep the old server for them",
         steps.len()
     );
-    Ok(())
+    checked.context(
+        "the planned objects are copied, but others may have appeared during the move; repeat the command",
+    )
 }
 
-/// Fetches no key. The oldest object comes first, so that Locate keeps its order. Also returns how
-/// many objects the server counts but does not list.
-async fn plan(mut source: Source, chosen: &[String]) -> Result<(Vec<Step>, usize)> {
+/// Fetches no key.
+async fn plan(mut source: Source, chosen: &[String]) -> Result<Plan> {
     let ids = if chosen.is_empty() { source.identifiers().await? } else { chosen.to_vec() };
-    if chosen.is_empty() && !source.has_paging() {
+    let may_be_cut = chosen.is_empty() && !source.has_paging();
+    if may_be_cut {
         prompt::warn([
             "the server has no Offset Items, and may limit its list: compare the number of objects",
         ]);
     }
-    let unlisted = source.located.saturating_sub(ids.len());
     let mut steps = Vec::new();
-    for id in ids {
+    for id in ids.iter().cloned() {
         steps.push(match source.attributes(&id).await {
             Ok(attributes) => Step::of(id, attributes),
             Err(error) if error.is::<Refused>() => {
@@ -131,23 +139,38 @@ async fn plan(mut source: Source, chosen: &[String]) -> Result<(Vec<Step>, usize
         });
     }
     steps.reverse();
-    steps.sort_by_key(|step| step.values(tags::INITIAL_DATE).next().and_then(Value::as_date));
-    Ok((steps, unlisted))
+    steps.sort_by_key(Step::initial_date);
+    let mut gap = gap_in_count(&source, ids.len());
+    if may_be_cut
+        && gap.is_none()
+        && let Some(date) = steps.last().and_then(Step::initial_date)
+        && let Some(id) = source.find_unlisted(&ids, date).await
+    {
+        let id = escape_controls(&id);
+        gap = Some(format!("the old server has more objects than it lists, such as {id}"));
+    }
+    Ok(Plan { steps, gap })
+}
+
+fn gap_in_count(source: &Source, listed: usize) -> Option<String> {
+    let unlisted = source.located.saturating_sub(listed);
+    (unlisted > 0).then(|| format!("the old server counts {unlisted} more objects than it lists"))
 }
 
 /// A client may have rotated its key since the plan.
-async fn warning_of_new_objects(source: &mut Source, steps: &[Step]) -> Option<String> {
+async fn warn_of_new_objects(source: &mut Source, steps: &[Step]) -> Result<()> {
     let planned: BTreeSet<&str> = steps.iter().map(|step| step.id.as_str()).collect();
-    let text = match source.identifiers().await {
-        Ok(present) => {
-            let id = present.iter().find(|id| !planned.contains(id.as_str()))?;
-            format!("objects have appeared during the move, such as {id}; repeat the command")
-        }
-        Err(error) => {
-            format!("cannot look for objects that have appeared during the move: {error:#}")
-        }
-    };
-    Some(keystead_terminal::output::escape_controls(&text))
+    let present = source.identifiers().await.context("list the objects again")?;
+    if let Some(id) = present.iter().find(|id| !planned.contains(id.as_str())) {
+        let id = escape_controls(id);
+        prompt::warn([format!(
+            "objects have appeared during the move, such as {id}; repeat the command"
+        )]);
+    }
+    match gap_in_count(source, present.len()) {
+        Some(gap) => bail!(gap),
+        None => Ok(()),
+    }
 }
 
 /// Returns the word for the result.
@@ -164,7 +187,7 @@ async fn copy(
     embedded.retain(|inner| attributes.iter().all(|outer| name_of(outer) != name_of(inner)));
     for lost in embedded.iter().filter(|attribute| is_lost(attribute)) {
         let text = format!("{id} loses {}, which is in its Key Value", name_of(lost));
-        prompt::warn([keystead_terminal::output::escape_controls(&text)]);
+        prompt::warn([escape_controls(&text)]);
     }
     attributes.extend(embedded);
     fields.extend(attributes.into_iter().filter(|attribute| keeps_attribute(name_of(attribute))));
@@ -173,13 +196,13 @@ async fn copy(
         api::change(client, &ImportStoredKey { key_arn: key_arn.to_owned(), object }).await?;
     if answer["SharesName"] == true {
         let text = format!("{id} has the name of another object, and Locate gives it first");
-        prompt::warn([keystead_terminal::output::escape_controls(&text)]);
+        prompt::warn([escape_controls(&text)]);
     }
     if answer["HasOtherAttributes"] == true {
         let text = format!(
             "{id} is here already, with another state or other names; they stay as they are here"
         );
-        prompt::warn([keystead_terminal::output::escape_controls(&text)]);
+        prompt::warn([escape_controls(&text)]);
     }
     Ok(if answer["IsNew"] == true { "copied" } else { "exists" })
 }
@@ -230,6 +253,10 @@ impl Step {
 
     fn code(&self, tag: u32) -> Option<u32> {
         self.values(tag).next()?.as_enumeration()
+    }
+
+    fn initial_date(&self) -> Option<i64> {
+        self.values(tags::INITIAL_DATE).next()?.as_date()
     }
 
     fn state(&self) -> Option<State> {

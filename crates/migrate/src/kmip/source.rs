@@ -29,6 +29,8 @@ const PAGE_ITEMS: i32 = 1000;
 const ON_LINE_AND_ARCHIVED: i32 = 3;
 /// Offset Items is new in version 1.3.
 const PAGING_MINOR: i32 = 3;
+/// In seconds since 1970.
+const YEAR_2100: i64 = 4_102_444_800;
 
 /// The server has answered, and said no.
 #[derive(Debug)]
@@ -101,46 +103,75 @@ impl Source {
     /// Returns the identifiers of all objects that the certificate may see.
     pub async fn identifiers(&mut self) -> Result<Vec<String>> {
         // By default, Locate leaves out archived objects. A server without an archive may refuse the mask.
-        match self
-            .locate(Some(Item::integer(tags::STORAGE_STATUS_MASK, ON_LINE_AND_ARCHIVED)))
-            .await
-        {
-            Err(error) if error.is::<Refused>() => self.locate(None).await,
-            Ok(none) if none.is_empty() => self.locate(None).await,
-            result => result,
+        let mut storage = Some(Item::integer(tags::STORAGE_STATUS_MASK, ON_LINE_AND_ARCHIVED));
+        let mut page = match self.page_at(0, storage.clone()).await {
+            Err(error) if error.is::<Refused>() => Vec::new(),
+            page => page?,
+        };
+        if page.is_empty() {
+            storage = None;
+            page = self.page_at(0, None).await?;
         }
-    }
-
-    async fn locate(&mut self, storage: Option<Item>) -> Result<Vec<String>> {
-        if !self.has_paging() {
-            return self.page(Vec::from_iter(storage)).await;
-        }
-        let (mut all, mut known, mut offset) = (Vec::new(), HashSet::new(), 0);
-        loop {
-            let paging = [(tags::MAXIMUM_ITEMS, PAGE_ITEMS), (tags::OFFSET_ITEMS, offset)];
-            let paging = paging.into_iter().map(|(tag, number)| Item::integer(tag, number));
-            let page = match self.page(paging.chain(storage.clone()).collect()).await {
-                // A server that gives the count need not take an offset beyond it.
-                Err(error)
-                    if error.is::<Refused>() && self.located > 0 && self.located == all.len() =>
-                {
-                    return Ok(all);
-                }
-                page => page?,
-            };
-            if page.is_empty() {
-                return Ok(all);
-            }
+        let mut all = Vec::new();
+        let mut known = HashSet::new();
+        let mut offset = 0;
+        while !page.is_empty() {
             offset += i32::try_from(page.len())?;
             let before = all.len();
             all.extend(page.into_iter().filter(|id| known.insert(id.clone())));
-            if all.len() == before {
-                // Eviden's server gives the first page for every offset.
-                self.ignores_offsets = true;
-                let most = Item::integer(tags::MAXIMUM_ITEMS, i32::MAX);
-                return self.page([most].into_iter().chain(storage).collect()).await;
+            if !self.has_paging() {
+                break;
+            }
+            // Eviden's server gives the first page for every offset.
+            self.ignores_offsets = all.len() == before;
+            page = match self.page_at(offset, storage.clone()).await {
+                // A server that gives the count need not take an offset beyond it.
+                Err(error) if error.is::<Refused>() && self.located == all.len() => break,
+                page => page.with_context(|| {
+                    format!("cannot read the list to its end, after {} objects", all.len())
+                })?,
+            };
+        }
+        Ok(all)
+    }
+
+    /// Returns an object that the server finds by its Initial Date, but leaves out of its list.
+    ///
+    /// A server without paging may cut its list, and need not say so. The `date` of a listed
+    /// object divides them into three ranges. Unless all have that date, each range leaves room in
+    /// its response for an unlisted one. A server that cannot search by date reveals nothing.
+    pub async fn find_unlisted(&mut self, listed: &[String], date: i64) -> Option<String> {
+        let listed: HashSet<&String> = listed.iter().collect();
+        let before = [0, date.saturating_sub(1)];
+        let after = [date.saturating_add(1), YEAR_2100];
+        for range in [before, [date, date], after] {
+            let found = match self.page(range.map(initial_date).into()).await {
+                Ok(found) => found,
+                Err(error) if error.is::<Refused>() => continue,
+                Err(_) => return None,
+            };
+            if let Some(id) = found.into_iter().find(|id| !listed.contains(id)) {
+                // A client may have made the object just now.
+                let is_new = self.identifiers().await.is_ok_and(|present| present.contains(&id));
+                if !is_new {
+                    return Some(id);
+                }
             }
         }
+        None
+    }
+
+    /// Without paging, this asks for the whole list.
+    async fn page_at(&mut self, offset: i32, storage: Option<Item>) -> Result<Vec<String>> {
+        let mut fields = Vec::new();
+        if self.has_paging() {
+            fields.push(Item::integer(tags::MAXIMUM_ITEMS, PAGE_ITEMS));
+            fields.push(Item::integer(tags::OFFSET_ITEMS, offset));
+        } else if self.ignores_offsets {
+            fields.push(Item::integer(tags::MAXIMUM_ITEMS, i32::MAX));
+        }
+        fields.extend(storage);
+        self.page(fields).await
     }
 
     async fn page(&mut self, fields: Vec<Item>) -> Result<Vec<String>> {
@@ -227,6 +258,13 @@ impl Source {
         self.stream.read_exact(&mut response[header.len()..]).await?;
         Ok(Item::decode(&response)?)
     }
+}
+
+/// In a request of Locate, two of these attributes are the ends of a range.
+fn initial_date(seconds: i64) -> Item {
+    let name = Item::text(tags::ATTRIBUTE_NAME, "Initial Date");
+    let value = Item::new(tags::ATTRIBUTE_VALUE, Value::DateTime(seconds));
+    Item::structure(tags::ATTRIBUTE, [name, value])
 }
 
 /// Returns why a Batch Item has failed. Its Result Message is optional.

@@ -5,7 +5,7 @@ mod source;
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use http::{Method, Uri};
 use keystead_aws_client::Client;
 use keystead_terminal::output::{escape_controls, print_escaped, print_line};
@@ -72,6 +72,12 @@ fn check_unchanged(planned: &[Step], present: &[Step]) -> Result<()> {
     let highest: BTreeMap<&str, Option<u32>> =
         planned.iter().map(|step| (step.path.as_str(), step.numbers().pop())).collect();
     for step in present {
+        if let Err(error) = &step.metadata {
+            let path = escape_controls(&step.path);
+            bail!(
+                "cannot look for changes of {path} during the move; repeat the command: {error:#}"
+            );
+        }
         ensure!(
             highest.get(step.path.as_str()) == Some(&step.numbers().pop()),
             "{} has changed during the move; stop rotations, and repeat the command",

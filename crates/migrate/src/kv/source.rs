@@ -11,8 +11,9 @@ use keystead_types::kv_limits::{MAX_VERSIONS, check_path};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::vault_access;
 use crate::vault_api::{Api, Reply};
+use crate::vault_list::List;
+use crate::{vault_access, vault_list};
 
 /// The members of a path's metadata that Keystead derives from the versions.
 const KEPT_OF_PATH: [&str; 5] =
@@ -70,11 +71,9 @@ impl Source {
         if let Some(path) = folder.strip_suffix('/') {
             check_path(path).map_err(anyhow::Error::msg)?;
         }
-        let Some(mut reply) = self.read(&format!("metadata/{folder}?list=true")).await? else {
-            return Ok(Vec::new());
-        };
-        let names: Vec<String> =
-            serde_json::from_value(reply.data["keys"].take()).context("the list has no keys")?;
+        let route = format!("metadata/{folder}");
+        let List { names, warnings } = vault_list::read(&self.api, &route).await?;
+        pass_on(&format!("{route}?list=true"), &warnings);
         ensure!(names.iter().all(|name| !name.is_empty()), "the list has an empty name");
         Ok(names.iter().map(|name| format!("{folder}{name}")).collect())
     }
@@ -112,10 +111,16 @@ impl Source {
 
     async fn read(&self, route: &str) -> Result<Option<Reply>> {
         let reply = self.api.read_whole(route).await?;
-        for warning in reply.iter().flat_map(|reply| &reply.warnings) {
-            prompt::warn([escape_controls(&format!("the old service says of {route}: {warning}"))]);
+        if let Some(reply) = &reply {
+            pass_on(route, &reply.warnings);
         }
         Ok(reply)
+    }
+}
+
+fn pass_on(route: &str, warnings: &[String]) {
+    for warning in warnings {
+        prompt::warn([escape_controls(&format!("the old service says of {route}: {warning}"))]);
     }
 }
 

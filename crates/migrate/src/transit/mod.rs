@@ -69,6 +69,7 @@ pub(super) async fn run(
     if steps.iter().any(|step| step.action == Action::Unreadable) {
         print_line(&format!("\n{}", source.what_to_allow()))?;
     }
+    let mut checked = Ok(());
     if to_copy == 0 {
         print_line("\nThere is nothing to copy.")?;
     } else {
@@ -78,8 +79,7 @@ pub(super) async fn run(
         if !arguments.plan {
             confirm(arguments.yes, &format!("Copy {to_copy} of {} keys?", steps.len()))?;
             failed += execute(&source, &target, &steps, report).await?;
-            let changes = changes_since_plan(&source, &steps, arguments.keys.is_empty()).await;
-            prompt::warn(changes.iter().map(|change| escape_controls(change)));
+            checked = warn_of_changes_since_plan(&source, &steps, arguments.keys.is_empty()).await;
         }
     }
     ensure!(
@@ -87,7 +87,7 @@ pub(super) async fn run(
         "{failed} of {} keys cannot be copied; remove the causes, and repeat the command",
         steps.len()
     );
-    Ok(())
+    checked.context("the planned keys are copied, but others may be missing; repeat the command")
 }
 
 /// Copies the keys, and returns how many of them a server refused.
@@ -118,42 +118,37 @@ async fn execute(
     Ok(refused)
 }
 
-/// Returns a warning for each key that the source has created or rotated since the plan.
-async fn changes_since_plan(source: &Source, steps: &[Step], takes_all: bool) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// Names each key that the source has created or rotated since the plan.
+async fn warn_of_changes_since_plan(
+    source: &Source,
+    steps: &[Step],
+    takes_all: bool,
+) -> Result<()> {
+    let warn = |name: &str, change: &str| {
+        let name = escape_controls(name);
+        prompt::warn([format!("{name} was {change} during the move; repeat the command")]);
+    };
     if takes_all {
         let planned: BTreeSet<&String> = steps.iter().map(|step| &step.name).collect();
-        match source.names().await {
-            Ok(names) => {
-                for name in names.iter().filter(|name| !planned.contains(name)) {
-                    warnings
-                        .push(format!("{name} was created during the move; repeat the command"));
-                }
-            }
-            Err(error) => warnings
-                .push(format!("cannot look for keys that were created during the move: {error:#}")),
+        let names = source.names().await;
+        let names = names.context("cannot look for keys that were created during the move")?;
+        for name in names.iter().filter(|name| !planned.contains(name)) {
+            warn(name, "created");
         }
     }
     for Step { name, key, action, .. } in steps {
         let (Some(planned), Action::Copy | Action::Add | Action::Keep) = (key, action) else {
             continue;
         };
-        match source.key(name).await {
-            Ok(Some(present))
-                if present.versions.last_key_value() != planned.versions.last_key_value() =>
-            {
-                warnings.push(format!("{name} was rotated during the move; repeat the command"));
-            }
-            Ok(_) => {}
-            Err(error) => {
-                warnings.push(format!(
-                    "cannot look for new versions of {name} and the keys after it: {error:#}"
-                ));
-                break;
-            }
+        let present = source.key(name).await.with_context(|| {
+            format!("cannot look for new versions of {name} and the keys after it")
+        })?;
+        let latest = planned.versions.last_key_value();
+        if present.is_some_and(|key| key.versions.last_key_value() != latest) {
+            warn(name, "rotated");
         }
     }
-    warnings
+    Ok(())
 }
 
 fn concerns_one_key(error: &anyhow::Error) -> bool {

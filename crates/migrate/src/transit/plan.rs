@@ -210,6 +210,8 @@ fn obstacle(key: &SourceKey) -> Option<Decision> {
         ))
     } else if key.signs() && key.is("derived") {
         Some(because(Action::Skip, "Keystead has no derived signing keys"))
+    } else if let Some(number) = key.missing_version().filter(|_| !key.is("soft_deleted")) {
+        Some(because(Action::Unreadable, format!("the source does not list its version {number}")))
     } else if key.is("soft_deleted") || key.versions.is_empty() {
         Some(because(Action::Skip, "it decrypts nothing at the source"))
     } else if is_old {

@@ -14,8 +14,8 @@ use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::vault_access;
 use crate::vault_api::Api;
+use crate::{vault_access, vault_list};
 
 pub(super) const DAY_SECONDS: u64 = 86_400;
 const SIGNING_TYPES: [&str; 7] =
@@ -52,6 +52,13 @@ impl SourceKey {
             (Some(first), Some(last)) => format!("{first} to {last}"),
             (first, _) => first.map(u32::to_string).unwrap_or_default(),
         }
+    }
+
+    /// Returns a version that decrypts at the source, but that its reply does not describe.
+    pub fn missing_version(&self) -> Option<u32> {
+        let number = |name: &str| u32::try_from(self.settings[name].as_u64()?).ok();
+        let first = number("min_decryption_version")?.max(1);
+        (first..=number("latest_version")?).find(|version| !self.versions.contains_key(version))
     }
 
     pub fn rotation_seconds(&self) -> u64 {
@@ -96,11 +103,7 @@ impl Source {
     }
 
     pub async fn names(&self) -> Result<Vec<String>> {
-        let Some(mut listed) = self.api.read("keys?list=true").await? else {
-            return Ok(Vec::new());
-        };
-        let names: Vec<String> = serde_json::from_value(listed["keys"].take())
-            .context("the list of keys is malformed")?;
+        let names = vault_list::read(&self.api, "keys").await?.names;
         // The source keeps its own key for imports in the folder `import/`.
         Ok(names.into_iter().filter(|name| !name.ends_with('/')).collect())
     }
