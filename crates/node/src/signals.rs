@@ -37,6 +37,14 @@ impl ShutdownSignals {
             () = wait_for_stop_request(self.stop_request.as_mut()) => {}
         }
     }
+
+    /// Runs `work`, and gives it up if the process must stop first.
+    pub async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            output = Box::pin(work) => Some(output),
+            () = self.recv() => None,
+        }
+    }
 }
 
 /// Starts the job that reopens the audit file on every SIGHUP, until the process exits.

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt;
 use anyhow::{Context, Result};
 use futures::FutureExt;
 use keystead_install::ConfigArguments;
+use keystead_node::production::{self, Exit};
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_terminal::logging;
 use keystead_terminal::process::harden_process;
@@ -20,10 +21,9 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     if keystead_test_hooks::ENABLED {
         tracing::warn!("this development build has hooks for tests; use a package in production");
     }
-    let restarts =
-        keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
+    let exit = production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();
-    if restarts && !signalled { restart() } else { Ok(()) }
+    if exit == Exit::Restart && !signalled { restart() } else { Ok(()) }
 }
 
 /// Re-executes the program with the same arguments, so that none of this process's memory remains.

@@ -9,13 +9,13 @@ use keystead_lifecycle::renewal::{NodeRenewal, OperatorTrust};
 use keystead_net::tls::ServedChain;
 use keystead_server::ServedRegion;
 
-pub(crate) struct Renewals {
-    pub(crate) of_node: Arc<NodeRenewal>,
+pub(super) struct Renewals {
+    pub(super) of_node: Arc<NodeRenewal>,
     of_operators: Option<Arc<OperatorTrust>>,
 }
 
 impl Renewals {
-    pub(crate) fn new(
+    pub(super) fn new(
         config: &Config,
         served: &[ServedChain],
         operators: Option<&AdminListener>,
@@ -27,7 +27,7 @@ impl Renewals {
     }
 
     /// The jobs end when the result is dropped.
-    pub(crate) fn spawn(self, region: &Arc<ServedRegion>) -> Vec<TaskHandle> {
+    pub(super) fn spawn(self, region: &Arc<ServedRegion>) -> Vec<TaskHandle> {
         let context = (self.of_node, region.clone());
         let mut jobs = vec![Job::NodeCertificate.spawn(context, |(renewal, region)| async move {
             renewal.run(&region.server, &region.enrolment).await;

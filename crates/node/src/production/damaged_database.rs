@@ -22,7 +22,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// A disk that keeps damaging data needs a person, and must not fill up with copies.
 const MAX_SET_ASIDE: usize = 3;
 
-pub(crate) struct DamagedDatabase<'a> {
+pub(super) struct DamagedDatabase<'a> {
     config: &'a Config,
     seeds: Vec<String>,
     secret: JoinSecret,
@@ -31,7 +31,7 @@ pub(crate) struct DamagedDatabase<'a> {
 
 impl<'a> DamagedDatabase<'a> {
     /// Returns `None` unless damage has ended the start of a node that may heal, and could join again.
-    pub(crate) fn behind(error: &anyhow::Error, config: &'a Config) -> Option<Self> {
+    pub(super) fn behind(error: &anyhow::Error, config: &'a Config) -> Option<Self> {
         let cluster = &config.cluster;
         let mut seeds = all_seeds(config);
         seeds.retain(|seed| Some(seed) != cluster.advertise.as_ref());
@@ -51,7 +51,7 @@ impl<'a> DamagedDatabase<'a> {
 
     /// Returns when the data is aside. The caller must have opened the admin socket, whose lock keeps
     /// `keystead recover` out of the data directory.
-    pub(crate) async fn set_aside_when_confirmed(&self, readiness: &Readiness) -> Result<()> {
+    pub(super) async fn set_aside_when_confirmed(&self, readiness: &Readiness) -> Result<()> {
         tracing::error!(error = %self.damage, "the database is damaged; asking the cluster whether this node may join again");
         while let Err(obstacle) = self.confirm().await {
             let why = format!("{obstacle:#}");
