@@ -3,6 +3,7 @@
 //! Scheduled backups, their copies and the archive's bases share one loop (`upkeep`) and one rule for
 //! what goes (`retention`).
 #![forbid(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no supervisor"))]
 
 pub mod archive;
 pub mod backup_name;

@@ -4,6 +4,7 @@
 //! A check calls `keystead` over the network, as users do, and inspects responses, files, system
 //! calls and memory. Each check takes a random seed and reports its measurements.
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_methods, reason = "tests need no supervisor")]
 
 pub mod checkers;
 pub mod checks;

@@ -5,6 +5,7 @@
 //! and removes each message from the outbox once the peer has applied it. The protocol is secure
 //! even if the connection is not; see `proto/keystead/region/v1`.
 #![forbid(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no supervisor"))]
 
 mod grpc;
 mod listener;

@@ -9,6 +9,7 @@
 //! No other crate uses openraft or RocksDB directly. A [`Node`] accesses time, randomness, peers
 //! and the disk through the traits in [`traits`].
 #![forbid(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no supervisor"))]
 
 mod advice;
 mod background;

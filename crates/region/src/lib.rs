@@ -1,5 +1,6 @@
 //! One Region on a node: its state, keys and accounts, and the services that requests share.
 #![forbid(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no supervisor"))]
 
 pub mod access_key;
 pub mod accounts;

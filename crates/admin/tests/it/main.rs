@@ -1,4 +1,5 @@
 //! Tests the admin API through its socket.
+#![allow(clippy::disallowed_methods, reason = "tests need no supervisor")]
 
 mod member_state;
 mod socket;

@@ -1,5 +1,6 @@
 //! The integration tests of this crate, in one binary so that they compile and link once.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+#![allow(clippy::disallowed_methods, reason = "tests need no supervisor")]
 
 mod barrier;
 mod batches;

@@ -2,6 +2,7 @@
 //! keys that it asks the node for in the name of whoever puts and gets them.
 //!
 //! It prints where it listens. Its own access key is in the environment, where all AWS SDKs look.
+#![allow(clippy::disallowed_methods, reason = "tests need no supervisor")]
 
 mod forward;
 mod store;
