@@ -20,7 +20,7 @@ from support.formed_directory import FormedDirectory
 from support.in_turn import InTurn
 from support.key_stores import Backends
 from support.node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION
-from support.node import Node, features, kill_launched, serving
+from support.node import Node, features, kill_launched, serving, take_failed_jobs
 from support.plugins.against_cluster import IN_TURN, NODES
 from support.plugins.sample import is_sampled, seed
 from support.regions import Connected
@@ -52,6 +52,7 @@ def no_node_outlives_its_file():
     yield
     kill_launched()
     ports.release_all()
+    assert not take_failed_jobs()
 
 
 @pytest.fixture(scope="module")

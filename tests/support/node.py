@@ -47,6 +47,8 @@ START_SECONDS = 60
 SESSION, MAKING = boto3.session.Session(), threading.Lock()
 # The processes of all nodes that the tests of the current file have started.
 LAUNCHED = []
+# Their logs that nobody has searched for failed jobs yet, and what earlier searches have found.
+UNSEARCHED_LOGS, FAILED_JOBS = {}, []
 
 
 def debug_build():
@@ -99,6 +101,21 @@ def kill_launched():
         process = LAUNCHED.pop()
         process.kill()
         process.wait()
+
+
+def search_ended_logs():
+    """Looks for failed jobs. A job restarts, so a test could pass in spite of its panic."""
+    for process in list(UNSEARCHED_LOGS):
+        if process.poll() is not None and (log := UNSEARCHED_LOGS.pop(process, None)):
+            with open(log.name, "rb") as lines:
+                FAILED_JOBS.extend(line for line in lines if b'"a background task has failed' in line)
+
+
+def take_failed_jobs():
+    search_ended_logs()
+    found = FAILED_JOBS.copy()
+    FAILED_JOBS.clear()
+    return found
 
 
 def whole_lines(file):
@@ -184,6 +201,9 @@ class Process:
             stderr=self.log,
         )
         LAUNCHED.append(self.process)
+        search_ended_logs()
+        if "KEYSTEAD_TEST_TASK_FAULTS" not in self.environment:
+            UNSEARCHED_LOGS[self.process] = self.log
 
     def await_serving(self):
         """Returns when the process serves."""

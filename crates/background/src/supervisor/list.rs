@@ -1,4 +1,4 @@
-//! The one list of supervised tasks. `tests/server/test_tasks.py` makes each of them fail.
+//! The one list of supervised tasks. The tests in `tests/tasks` make each of them fail.
 
 use std::time::Duration;
 

@@ -1,0 +1,1 @@
+"""The supervised tasks of nodes and gateways: what happens when one panics or hangs."""
