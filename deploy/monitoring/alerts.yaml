@@ -63,6 +63,16 @@ groups:
             credentials. Restart no machine or API server that needs the gateway meanwhile.
             See docs/operate/monitoring.md#gateways.
 
+      - alert: KeysteadTaskFaults
+        expr: keystead_task_faults > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A background task of {{ $labels.instance }} has failed, or hangs.
+          runbook: >-
+            For a node, `keystead health` names the task and the next step. For a gateway, read its log, and
+            restart it. See docs/recover/node-down.md#a-background-task-fails-or-hangs.
+
       - alert: KeysteadNodeSealed
         expr: keystead_sealed == 1
         for: 2m
