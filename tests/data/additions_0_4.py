@@ -37,7 +37,8 @@ def settings(folder, account):
     scheduled, archive = folder / "scheduled", folder / ARCHIVE
     for directory in scheduled, archive:
         directory.mkdir(exist_ok=True)
-    backup = {"folder": str(scheduled), "archive_to": [str(archive)]}
+    # The cluster records this path, which must be absolute, and must tell nothing of the machine.
+    backup = {"folder": str(scheduled), "archive_to": [f"/proc/self/cwd/{ARCHIVE}"]}
     backup |= {"archive": True, "archive_before_use": True}
     return {"transit": {"account": account}, "backup": backup}
 

@@ -8,6 +8,7 @@ import subprocess
 from data import machine_secrets
 from data.additions_0_3 import PASSPHRASE
 from data.additions_0_4 import add_user
+from support.audit_answers import shifted
 from support.remote_operators import REQUEST_ID
 
 # The directory with all that `cluster prepare` wrote, and with the node's files for TLS.
@@ -15,24 +16,27 @@ PREPARED = "prepared"
 KIT = f"{PREPARED}/prod/recovery-kit.txt"
 ADMIN_PORT = 29473
 PEOPLE = {"alice": "--operator", "bob": "--operator", "carol": "--reader", "dave": "--operator"}
+# A certificate that a command issues with these variables is due for renewal.
+EARLIER = shifted(-40 * 24 * 3600)
 
 
 def prepare(world):
     """Writes a kit with the node's seal file and one of its access keys, and the profiles.
     Returns the section with which the node admits those operators."""
 
-    def run(name, *options, typed=()):
+    def run(name, *options, typed=(), **variables):
         lines = "\n".join([PASSPHRASE, *typed, ""])
-        world.run("cluster", "prepare", f"{PREPARED}/{name}", *options, input=lines)
+        world.run("cluster", "prepare", f"{PREPARED}/{name}", *options, input=lines, **variables)
 
     (folder := world.folder / PREPARED).mkdir()
     add_user(world, "admin", "*")
     site = f"--region={world.kms.meta.region_name}", f"--account={world.account}"
     buckets = "--backups=s3://backups", "--audit=s3://audit", "--s3-endpoint=https://s3.example"
-    run("first", *site, "--machines=localhost", *buckets, typed=["STORAGE", "secret of the store"])
+    store_key = "STORAGE", "secret of the store"
+    run("first", *site, "--machines=localhost", *buckets, typed=store_key, **EARLIER)
     secrets = "--seal-file=seal.key", "--replace=admin-key"
     first_kit = f"--kit={PREPARED}/first/recovery-kit.txt"
-    run("prod", first_kit, *secrets, typed=world.callers["admin"].values())
+    run("prod", first_kit, *secrets, typed=world.callers["admin"].values(), **EARLIER)
     shutil.rmtree(folder / "first")
     run("drill", "--kit", KIT, "--drill=drill.example", typed=["DRILL", "secret of the drill"])
     for name, role in PEOPLE.items():

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs SoftHSM, `bao`, the packages of tests/requirements.txt, and tests/ and fuzz/ in PYTHONPATH.
+Needs SoftHSM, libfaketime, `bao`, the packages of tests/requirements.txt, and tests/ and fuzz/ in
+PYTHONPATH.
 """
 
 import contextlib
@@ -20,6 +21,8 @@ from data import additions_0_3
 from data import additions_0_4
 from data import additions_0_5
 from data import additions_0_5_operators
+from data import additions_0_6
+from data import additions_0_6_certificates
 from data import answers
 from data import identities
 from data.additions import MESSAGE
@@ -27,6 +30,8 @@ from data.additions_0_3 import AUDITOR, FILES
 from data.additions_0_4 import ARCHIVE
 from data.additions_0_5 import KMIP
 from data.additions_0_5_operators import PREPARED
+from data.additions_0_6 import CREDENTIALS_FILE, RECORD_FILE, SIGN_IN
+from data.additions_0_6_certificates import CALLERS
 from data.backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.hazmat.primitives import hashes
@@ -45,6 +50,7 @@ SERVICE = "s3.amazonaws.com"
 BACKUP = "backup.keystead"
 PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP, TOKENS)
 PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES, ARCHIVE, KMIP, PREPARED)
+PACKED += (CALLERS, SIGN_IN)
 CONFIGURATION = """\
 region = "{region}"
 name = "node"
@@ -93,6 +99,8 @@ class World:
         os.environ |= self.backends.environment
         tables = self.backends.settings | additions_0_3.issuer_settings(folder)
         tables |= additions_0_4.settings(folder, ACCOUNT)
+        self.provider, issuer = additions_0_6.start_provider(folder)
+        tables["oidc.issuer"].append(issuer)
         self.callers["root"], self.node = start(program, folder, REGION, PORT, tables)
         self.kms, self.iam = self.client("kms"), self.client("iam")
         await_service(self.kms)
@@ -100,8 +108,8 @@ class World:
     def client(self, service, caller="root"):
         return client(service, self.callers[caller])
 
-    def run(self, *arguments, input=None):
-        return run(self.program, self.folder, *arguments, input=input)
+    def run(self, *arguments, input=None, **variables):
+        return run(self.program, self.folder, *arguments, input=input, **variables)
 
     def stop(self):
         self.node.terminate()
@@ -111,6 +119,18 @@ class World:
         self.stop()
         self.node = serve(self.program, self.folder, **variables)
         await_service(self.kms)
+
+    @contextlib.contextmanager
+    def with_tls(self, tables):
+        """Within the block, the node has these further tables, and serves its clients by TLS."""
+        configuration = self.folder / "keystead.toml"
+        plain = configuration.read_text()
+        self.stop()
+        add_tables(self.folder, tables)
+        self.node = serve(self.program, self.folder)
+        yield
+        configuration.write_text(plain)
+        self.restart()
 
     def ask(self, operation, caller="root", service="kms", **members):
         """Has it asked in the end, and for ever after."""
@@ -139,6 +159,10 @@ def main(program, name):
             # These come first, so that the new root key wraps their keys again.
             transit = additions_0_4.use_transit(world)
             stored = additions_0_5.add_keys(world, transit["token"])
+            additions_0_6_certificates.prepare_tls(world)
+            with world.with_tls(additions_0_6_certificates.tls_settings(".", ACCOUNT)):
+                renewed = additions_0_6_certificates.use_tls(world)
+            world.run("cluster", "accept-settings")
             usage = additions_0_4.count_uses(world)
             before_root_rotation = additions_0_4.mark_time(world)
             shares = change_roots(world)
@@ -156,6 +180,9 @@ def main(program, name):
             additions_0_3.keep_claims(world)
             files = additions_0_3.encrypt_files(world)
             tokens = additions_0_5.issue_tokens(world)
+            families = additions_0_6.revoke_credentials(world)
+            sign_in = additions_0_6.sign_in(world, world.provider)
+            additions_0_6_certificates.renew_operators(world)
             operators = additions_0_5_operators.limit_operators(world, shares)
             ask_of_all(world)
             await_erasure(world)
@@ -173,6 +200,11 @@ def main(program, name):
                 "usage": usage,
                 "tokens": tokens,
                 "operators": operators,
+                "renewed_chain": renewed,
+                "family_tokens": families,
+                "credentials": additions_0_6.list_credentials(world),
+                "sign_in": sign_in,
+                "settings": json.loads(world.run("cluster", "settings", "--json")),
                 "before_root_rotation": before_root_rotation,
                 "answers": list(world.answered()),
                 "proofs": additions_0_3.audit(world),
@@ -200,9 +232,9 @@ def add_tables(folder, tables):
     text = (folder / "keystead.toml").read_text()
     for name, section in tables.items():
         is_list = isinstance(section, list)
-        [table] = section if is_list else [section]
-        text += f"[[{name}]]\n" if is_list else f"[{name}]\n"
-        text += "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
+        for table in section if is_list else [section]:
+            text += f"[[{name}]]\n" if is_list else f"[{name}]\n"
+            text += "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
     (folder / "keystead.toml").write_text(text)
 
 
@@ -211,8 +243,9 @@ def serve(program, folder, **variables):
     return subprocess.Popen(command, cwd=folder, env=environment, stderr=subprocess.DEVNULL)
 
 
-def run(program, folder, *arguments, input=None):
-    return subprocess.check_output([program, *arguments], cwd=folder, input=input, text=True)
+def run(program, folder, *arguments, input=None, **variables):
+    how = {"cwd": folder, "env": os.environ | variables, "input": input, "text": True}
+    return subprocess.check_output([program, *arguments], **how)
 
 
 def exported(printed):
@@ -438,8 +471,9 @@ def pack(folder, archive):
         return member
 
     # It must name no path of this machine.
-    for configuration in folder / "keystead.toml", *folder.glob(f"{PREPARED}/**/aws-config"):
-        configuration.write_text(configuration.read_text().replace(f"{folder}/", ""))
+    for pattern in "keystead.toml", f"{PREPARED}/**/aws-config", CREDENTIALS_FILE, RECORD_FILE:
+        for file in folder.glob(pattern):
+            file.write_text(file.read_text().replace(f"{folder}/", ""))
     with tarfile.open(archive, "w:gz") as packed:
         for name in PACKED:
             packed.add(folder / name, name, filter=clean)

@@ -108,3 +108,11 @@ LAST = RELEASES[-1]
 WITH_SIGNED_TRAIL = RELEASES[2:]
 # These also have Tang, stored tokens, declared mounts and dual control.
 WITH_STORED_KEYS = RELEASES[4:]
+# These also know the origins of credentials, renew certificates, and record their settings.
+WITH_REVOCATIONS = RELEASES[5:]
+
+
+def mostly_the_last(releases):
+    """Returns parameters with which a test always runs for the last release, and for the earlier
+    ones only in the sample of the slow tests."""
+    return [*(pytest.param(one, marks=pytest.mark.slow) for one in releases[:-1]), releases[-1]]

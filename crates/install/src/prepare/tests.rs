@@ -389,9 +389,9 @@ fn a_kit_needs_release_0_6_only_if_release_0_5_would_lose_a_part() {
     }
 }
 
-/// The frozen certificates expire, so this test reads only the encrypted files.
-#[test]
-fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
+/// Returns the kit and a machine's secrets from an archive of `tests/data`, and checks what all
+/// releases have. The frozen certificates expire, so this reads only the encrypted files.
+fn open_frozen(commit: &str) -> (Kit, MachineSecrets) {
     fn decrypt<T: encrypted::Contents>(laptop: &Laptop, name: &str) -> T {
         let path = laptop.path("prepared").join(name);
         let passphrase = "the passphrase of the archive".to_owned();
@@ -400,14 +400,11 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
 
     let laptop = Laptop::new();
     let mut tar = std::process::Command::new("tar");
-    tar.args(["-xzf", "../../tests/data/7e81e49.tar.gz", "-C"]).arg(laptop.0.path());
+    tar.arg("-xzf").arg(format!("../../tests/data/{commit}.tar.gz")).arg("-C").arg(laptop.0.path());
     assert!(tar.args(["prepared", "seal.key"]).status().unwrap().success());
     let kit: Kit = decrypt(&laptop, "prod/recovery-kit.txt");
     let seal_file = fs::read(laptop.path("seal.key")).unwrap();
     assert_eq!(STANDARD.decode(&kit.member.seal_file.0).unwrap(), seal_file);
-    assert!(!kit.is_self_maintaining);
-    assert!(!encrypted::Contents::needs_release_0_6(&kit));
-    assert!(kit.issuer_for("localhost").unwrap().is_none());
 
     let machine: MachineSecrets = decrypt(&laptop, "prod/machines/localhost/secrets.enc");
     let Role::Member(member) = &machine.role else { panic!("not a member") };
@@ -418,4 +415,23 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
 
     let drill: MachineSecrets = decrypt(&laptop, "drill/machines/drill.example/secrets.enc");
     assert!(matches!(drill.role, Role::Drill { .. }));
+    (kit, machine)
+}
+
+#[test]
+fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
+    let (kit, machine) = open_frozen("7e81e49");
+    assert!(!kit.is_self_maintaining);
+    assert!(!encrypted::Contents::needs_release_0_6(&kit));
+    assert!(kit.issuer_for("localhost").unwrap().is_none());
+    assert!(machine.issuer.is_none());
+}
+
+#[test]
+fn the_kit_and_the_machine_secrets_of_release_0_6_open() {
+    let (kit, machine) = open_frozen("0d76c38");
+    assert!(kit.is_self_maintaining);
+    assert!(kit.issuer_for("localhost").unwrap().is_some());
+    assert!(machine.issuer.is_some());
+    assert_eq!(machine.machines, ["localhost"]);
 }
