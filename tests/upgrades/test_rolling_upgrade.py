@@ -7,7 +7,7 @@ from protocols.kmip.kmip_site import Client
 from support import ports
 from support.balancer import Balancer
 from support.node import ACCOUNT, eventually
-from support.releases import CLUSTER_VERSION, WITH_STORED_KEYS
+from support.releases import CLUSTER_VERSION, WITH_STORED_KEYS, mostly_the_last
 from support.sealing import unformed
 from support.vault_api import Vault
 from upgrades.upgrade_runs import Load, alarms_of, replace
@@ -69,7 +69,7 @@ def check_service(cluster, load, clients):
     assert load.failures == [] and alarms_of(cluster) == set()
 
 
-@pytest.mark.parametrize("release", WITH_STORED_KEYS, ids=str)
+@pytest.mark.parametrize("release", mostly_the_last(WITH_STORED_KEYS), ids=str)
 def test_no_call_fails_while_each_member_gets_the_new_program(release):
     with unformed() as cluster:
         form(cluster, release.program())
@@ -87,6 +87,7 @@ def test_no_call_fails_while_each_member_gets_the_new_program(release):
                 replace(leader if leader in old else old[0], None)
             eventually(lambda: versions() == {CLUSTER_VERSION}, PATIENCE_SECONDS, cluster.describe)
             check_service(cluster, load, clients)
+        print(f"{load.calls.total()} calls were answered, and {len(load.failures)} failed")
         assert load.failures == []
         kms = cluster.nodes[0].client()
         for key, blob in dict(load.written).items():

@@ -9,7 +9,7 @@ from support.cluster import running
 from support.importing import import_material, new_external_key
 from support.node import OTHER_REGION, eventually
 from support.regions import Connected, await_agreement, relatives, replicated
-from support.releases import CLUSTER_VERSION, RELEASES
+from support.releases import CLUSTER_VERSION, FIFTH, RELEASES
 from support.sealing import unformed
 from support.writers import await_more, check_opens, writing
 from upgrades import upgrade_runs
@@ -28,9 +28,12 @@ NOW_TAKEN = [ALLOWED | {"Condition": {"StringEqualsIfExists": {"aws:ResourceTag/
 SETTINGS = {"keys": {"erase_within": "4s"}}
 INSTALLED = "keystead_raft_snapshots_installed_total"
 
+# In what these tests use, 0.6.0 is much like 0.5.0, which therefore runs only in the sample.
+CASES = [pytest.param(one, marks=[pytest.mark.slow] * (one == FIFTH)) for one in RELEASES]
+
 pytestmark = [
     pytest.mark.release,
-    pytest.mark.parametrize("release", RELEASES, ids=str),
+    pytest.mark.parametrize("release", CASES, ids=str),
 ]
 
 
