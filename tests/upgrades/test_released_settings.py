@@ -91,6 +91,13 @@ SETTINGS = {
     "kmip.key": "{folder}/tls.key",
     "security.require_tls_for_secrets": "true",
     "quotas.stored_keys_per_key": "5",
+    "cluster.heal": "true",
+    "cluster.heal_after": "10m",
+    "tls.renew": "true",
+    "health.account": ACCOUNT,
+    "transit.narrow_permissions": "true",
+    "transit.decrypt_repeated_names": "true",
+    "audit.drop_for_space": "true",
 }
 # Lists of tables, which have no variables.
 TABLES = f"""
