@@ -13,17 +13,17 @@ from upgrades.released_tests.verdict import Expected, InputError, judge, read_ex
 
 # These quick files cover each interface, and need only Python. The paths are those of the release.
 SAMPLE = [
-    "cluster/test_after_restore.py",
-    "cluster/test_archive_verify.py",
-    "conformance/test_cli_key.py",
-    "conformance/test_cloudtrail.py",
-    "conformance/test_grpc.py",
-    "conformance/test_iam_roles.py",
-    "conformance/test_oidc_claims.py",
-    "conformance/test_story_boto3.py",
-    "conformance/test_xks.py",
-    "kmip/test_kv.py",
-    "transit/test_vault_versions.py",
+    "api/test_story_boto3.py",
+    "audit/test_cloudtrail.py",
+    "cli/test_cli_key.py",
+    "identity/test_iam_roles.py",
+    "identity/test_oidc_claims.py",
+    "protocols/grpc/test_grpc.py",
+    "protocols/kmip/test_kv.py",
+    "protocols/transit/test_vault_versions.py",
+    "protocols/xks/test_xks.py",
+    "recovery/test_after_restore.py",
+    "recovery/test_archive_verify.py",
 ]
 OUTCOMES = """
 import pytest

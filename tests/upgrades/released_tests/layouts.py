@@ -24,6 +24,10 @@ DUAL_CONTROL_UPGRADES = [
     "test_dual_control.py::test_a_certificate_from_a_former_member_admits_nobody",
     "test_dual_control.py::test_it_stays_off_while_a_member_is_away_or_of_an_earlier_release",
 ]
+TRANSIT_UPGRADE = (
+    "test_transit_of_0_4.py::"
+    "test_the_report_names_what_an_upgrade_widens_until_the_settings_undo_it"
+)
 
 
 class Layout:
@@ -56,7 +60,10 @@ class OneProject(Layout):
             VERSION: [
                 "cli/test_version.py",
                 *(f"upgrades/test_{name}.py" for name in ("mixed", "upgrade", "versions")),
+                "upgrades/test_rolling_upgrade.py",
+                f"upgrades/{TRANSIT_UPGRADE}",
                 *(f"audit/{test}" for test in AUDITED_UPGRADES),
+                *(f"seals/{test}" for test in DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["cli/test_reference.py", ALL_METRICS],
             "they run the tests of an earlier release": ["upgrades/test_released_tests.py"],
