@@ -120,9 +120,12 @@ class Site(Cluster):
 
 
 @contextlib.contextmanager
-def prepared(size=1, first_program=None):
+def prepared(size=1, first_program=None, members_program=None):
+    """`first_program` writes the first kit. Both programs default to the one under test."""
     with tempfile.TemporaryDirectory(prefix="keystead-") as folder:
         site = Site(pathlib.Path(folder), size, first_program)
+        for node in site.nodes:
+            node.program = members_program
         try:
             site.form().await_issuers()
             yield site

@@ -1,5 +1,5 @@
 """Random changes that AWS's APIs cannot make: those of the transit API, KV, KMIP and operators.
-They bring the commands of cluster version 12 into a history."""
+With random_credentials.py, they bring the commands of cluster versions 12 and 13 into a history."""
 
 import base64
 import collections
@@ -15,6 +15,7 @@ from support.people import new_user
 from support.policies import allow
 from support.remote_operators import REQUEST_ID
 from support.vault_api import Vault, b64, lasting_token
+from upgrades.random_credentials import Credentials
 
 NAMES = ["x", "y", "z"]
 KEY_TYPES = ["aes256-gcm96", "aes256-gcm96", "ed25519", "ecdsa-p256"]
@@ -45,6 +46,7 @@ class Changes:
         self.tokens = collections.deque([self.token] * 4, maxlen=4)
         self.objects = collections.deque(["none"] * 4, maxlen=4)
         self.destroyed = ["none"]
+        self.credentials = Credentials(cluster, random, self.outcomes, self.findings)
         self.move_a_key(Vault(node.endpoint, self.token, node.authority))
 
     def move_a_key(self, vault):
@@ -59,14 +61,15 @@ class Changes:
     def send(self, count):
         nodes = self.cluster.nodes
         vaults = [Vault(node.endpoint, self.token, node.authority) for node in nodes]
-        requests = [self.change_a_token, self.change_a_mount, self.change_a_key, self.write_kv]
+        requests = [self.change_a_token, self.change_a_mount, self.change_a_key, self.change_kv]
         for number in range(count):
             if number % REQUESTS_PER_COMMAND == 0:
                 self.run_a_command(self.choice(nodes))
             elif self.random.random() < 0.2:
                 self.change_an_object(self.choice(nodes))
             else:
-                self.random.choices(requests, [3, 2, 5, 1])[0](self.choice(vaults))
+                self.random.choices(requests, [3, 2, 5, 2])[0](self.choice(vaults))
+        self.credentials.send(count // REQUESTS_PER_COMMAND)
 
     def request(self, vault, kind, path, body, method="POST"):
         status, reply = vault.send(method, path, body)
@@ -115,10 +118,18 @@ class Changes:
         ]
         self.request(vault, *self.choice(requests))
 
-    def write_kv(self, vault):
+    def change_kv(self, vault):
+        name = self.choice(NAMES)
         options = self.choice([{}, {"cas": self.random.randint(0, 2)}])
-        path, body = f"/database/data/{self.choice(NAMES)}", {"data": {"a": 1}, "options": options}
-        self.request(vault.with_token(self.kv_token), "write KV", path, body)
+        versions = {"versions": [self.random.randint(1, 3)]}
+        write = "write KV", f"/database/data/{name}", {"data": {"a": 1}, "options": options}
+        requests = [
+            write,
+            write,
+            ("delete KV version", f"/database/delete/{name}", versions),
+            ("undelete KV version", f"/database/undelete/{name}", versions),
+        ]
+        self.request(vault.with_token(self.kv_token), *self.choice(requests))
 
     def change_an_object(self, node):
         uid = ttlv.identifier(self.choice(self.objects))

@@ -4,9 +4,19 @@ import json
 
 import pytest
 from botocore.exceptions import ClientError
+from cluster.machine_clock import needs_libfaketime
+from cluster.renewing_site import prepared
 from support import health
+from support.certificates import DAY
 from support.node import ACCOUNT, eventually
-from support.releases import CLUSTER_VERSION, FIRST, LAST, RELEASES, WITH_STORED_KEYS
+from support.releases import (
+    CLUSTER_VERSION,
+    FIRST,
+    RELEASES,
+    WITH_REVOCATIONS,
+    WITH_STORED_KEYS,
+    mostly_the_last,
+)
 from support.sealing import unformed
 from upgrades.mixed_runs import backups, differences, run
 
@@ -16,11 +26,14 @@ ROOT = f"arn:aws:iam::{ACCOUNT}:root"
 USER = f"arn:aws:iam::{ACCOUNT}:user/alice"
 GUEST = f"arn:aws:sts::{ACCOUNT}:federated-user/guest"
 OF_AWS = "arn:aws:iam::aws:policy/AdministratorAccess"
-SAMPLED = [pytest.param(release, marks=pytest.mark.slow) for release in RELEASES[:-1]]
 # Even a short history must have a success of each of these.
 COMMON_CHANGES = {"create token", "renew token", "revoke token", "declare mount", "remove mount"}
 COMMON_CHANGES |= {"rotate key", "set minimum", "retire version", "write KV", "KMIP CREATE"}
 COMMON_CHANGES |= {"KMIP DESTROY", "kmip enrol", "operator exclude"}
+# These succeed from cluster version 13 on, and never before.
+LATER_CHANGES = {"revoke credential", "revoke descendants", "revoke user", "revoke certificate"}
+LATER_CHANGES |= {"revoke person", "readmit person", "renewal on", "accept settings"}
+LATER_CHANGES |= {"delete KV version"}
 
 
 def policy(*statements):
@@ -55,14 +68,34 @@ def upgrade(node, program=None, empty=False):
     node.cluster.settle()
 
 
-@pytest.mark.parametrize("release", [*SAMPLED, LAST], ids=str)
+@pytest.mark.parametrize("release", mostly_the_last(RELEASES), ids=str)
 def test_a_random_history(release):
     history = run(release, seed=1, requests=1_200)
     for operation in ("CreateKey", "PutKeyPolicy", "CreateGrant"):
         codes = {code for name, code in history.with_release if name == operation}
         assert "OK" in codes and len(codes) > 2, f"the history proves little of {operation}"
+    succeeded = {kind for kind, is_done in history.changes_with_release if is_done}
     if release in WITH_STORED_KEYS:
-        assert {kind for kind, is_done in history.changes_with_release if is_done} >= COMMON_CHANGES
+        assert succeeded >= COMMON_CHANGES
+    assert succeeded & LATER_CHANGES == (LATER_CHANGES if release in WITH_REVOCATIONS else set())
+
+
+@needs_libfaketime
+@pytest.mark.parametrize("release", mostly_the_last(WITH_REVOCATIONS), ids=str)
+def test_members_of_both_versions_renew_certificates_and_accept_each_others(release):
+    program = release.program()
+    with prepared(size=3, first_program=program, members_program=program) as site:
+        new, old, _ = site.nodes
+        old.done("operator", "renewal", "on")
+        upgrade(new)
+        for renewing, other in (new, old), (old, new):
+            site.clock.advance(200 * DAY)
+            site.await_renewal()
+            site.wait(lambda node=renewing: site.renews("prod/admin", node))
+            done = site.use("prod/admin", "credentials", "list", node=other)
+            # A command that falls back on the profile's first certificate warns of a lost renewal.
+            assert done.returncode == 0 and "renewal" not in done.stderr, done.stderr
+        assert differences(new, *backups([new, old])) == []
 
 
 @pytest.fixture(scope="module")
