@@ -58,13 +58,13 @@ def test_a_job_restarts_after_a_panic(node, faults, task):
             node.restart()
         if task == "KeyStoreConnection":
             node.store.disconnect()
+            node.client().connect_custom_key_store(**node.store.named)
         await_restart(node, task)
         assert task in reported(node, "TaskFailed")
     kms = node.client()
     assert opens(kms, encrypt(kms, new_key(kms)))
     if task == "KeyStoreConnection":
-        eventually(lambda: node.store.state() == "DISCONNECTED", SECONDS, node.store.describe)
-        node.store.connect()
+        assert node.store.settled() == ("CONNECTED", None)
 
 
 def test_all_periodic_work_is_reported_while_it_hangs(node, faults):
