@@ -51,22 +51,22 @@ jobs:
           apt-get install --yes --no-install-recommends sudo xxd zstd
           rustup component add clippy rustfmt
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
         with:
           # The tests build the releases from their commits, and compare with them.
           fetch-depth: 0
           persist-credentials: false
       # Debian's versions of these three are too old.
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@40f1582b2485089dde7abd97c1529aa768e1baff # v5.6.0
         with: {go-version: stable, cache: false}
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with: {node-version: 20}
-      - uses: azure/setup-kubectl@v4
+      - uses: azure/setup-kubectl@829323503d1be3d00ca8346e5391ca0b07a9ab0d # v5.1.0
       # It installs actionlint and some of the clients.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       # No older cache is restored: Cargo never removes what it compiled for other dependencies.
-      - uses: actions/cache@v4
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: |
             ${{ env.KEYSTEAD_CACHE }}
@@ -75,7 +75,7 @@ jobs:
       - name: Install the packages that all tests need
         run: . scripts/lib/common.sh && need "$PROGRAMS_OF_BUILD" "$PROGRAMS_OF_TESTS" "${PROGRAMS_OF[@]}"
       - if: inputs.with-packages
-        uses: actions/download-artifact@v4
+        uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with: {name: dist, path: dist}
       - name: Run the tests
         env:
