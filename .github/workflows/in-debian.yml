@@ -13,6 +13,14 @@ on:
         description: Downloads the packages of a release first
         type: boolean
         default: false
+      minutes:
+        description: The time limit, with the builds. GitHub ends every job after 360 minutes
+        type: number
+        default: 300
+      saves-cache:
+        description: Off for a job that does not build what the tests use, because the first job to end saves the cache
+        type: boolean
+        default: true
 
 permissions:
   contents: read
@@ -20,7 +28,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: ${{ inputs.minutes }}
     container:
       image: rust:1.95-bookworm
       # The tests make networks and mounts, and start a Docker engine of their own.
@@ -66,7 +74,15 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       # No older cache is restored: Cargo never removes what it compiled for other dependencies.
-      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+      - if: inputs.saves-cache
+        uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: |
+            ${{ env.KEYSTEAD_CACHE }}
+            /usr/local/cargo/registry
+          key: debian-${{ hashFiles('rust-toolchain.toml', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
+      - if: ${{ !inputs.saves-cache }}
+        uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: |
             ${{ env.KEYSTEAD_CACHE }}
@@ -81,3 +97,9 @@ jobs:
         env:
           COMMANDS: ${{ inputs.commands }}
         run: bash -euo pipefail -c "$COMMANDS"
+      - name: Keep the inputs that crashed a fuzz target
+        if: failure() && contains(inputs.commands, 'scripts/long fuzz')
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: fuzz-crashes
+          path: ${{ env.KEYSTEAD_CACHE }}/fuzz/crashes
