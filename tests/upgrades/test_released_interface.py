@@ -2,15 +2,29 @@
 
 `scripts/checks/protos` does the same for the protos."""
 
+import os
+
 import pytest
 from support.node import ROOT, binary
 from support.releases import LAST, RELEASES
-from upgrades.interface import help_pages, record, sources, uses
+from upgrades.interface import help_pages, record, sources, steps, tables, terminal, uses
 from upgrades.interface.facts import Fact, Kind, lost
 
 # What one release has, and a later release has in another form. No program can serve both, so the
 # later form stays. A change that is not released cannot be excused here.
 DISAGREEMENTS = {
+    "Since 0.2.0, the column `Since` is where `LastError` was.": [
+        Fact(
+            Kind.TABLE,
+            "region status $node",
+            "columns Region | Waiting | OldestSeconds | Heard | State | LastError",
+        ),
+    ],
+    "Since 0.2.0, a person at a terminal enters the new shares before their seal is active.": [
+        Fact(Kind.QUESTION, step, detail)
+        for step in ("seal add --shares 2/3 $node", "seal rotate $shares --shares 2/3 $node")
+        for detail in (uses.SILENT, uses.SILENT_IF_UNTIDY)
+    ],
     "Since 0.3.0, OTEL_EXPORTER_OTLP_ENDPOINT turns the export on if the setting is absent.": [
         Fact(Kind.DEFAULT, "[otlp]", "endpoint=none"),
     ],
@@ -36,6 +50,20 @@ DISAGREEMENTS = {
     ],
 }
 EXCUSED = set().union(*DISAGREEMENTS.values())
+# The commands that the steps cannot bring to a result, so that their JSON is not compared.
+WITHOUT_RESULT = {
+    "They need several running members.": [
+        "cluster create",
+        "cluster promote",
+        "cluster remove",
+        "cluster repair",
+        "cluster transfer-leader",
+    ],
+    "It needs a trail that has lost records.": ["audit acknowledge"],
+    "It needs an operator for whom another command is waiting.": ["seal collect"],
+    "It needs root and systemd.": ["cluster install"],
+    "It needs Kubernetes.": ["kubernetes create-secrets"],
+}
 
 
 @pytest.fixture(scope="module")
@@ -67,17 +95,41 @@ def test_only_what_a_release_has_changed_is_excused(released, now):
 
 def test_every_step_has_worked_with_a_release(released):
     recorded = {fact.subject for facts in released.values() for fact in facts}
-    steps = {step.text for step in uses.steps() if step.status != "prepare"}
-    assert steps <= recorded, "correct these steps, or run scripts/record-interface"
+    written = {step.text for step in steps.read() if step.status != "prepare"}
+    assert written <= recorded, "correct these steps, or run scripts/record-interface"
 
 
 @pytest.mark.parametrize("kind", [Kind.JSON, Kind.CSV])
 def test_the_output_of_every_released_command_is_recorded(kind, released):
     offers = {f"{flag} takes {kind}" for flag in ("--output", "--format")}
     commands = {fact.subject for fact in released[LAST] if fact.detail in offers}
-    steps = {f"keystead {fact.subject}" for fact in released[LAST] if fact.kind == kind}
-    unused = {name for name in commands if not any(step.startswith(f"{name} ") for step in steps)}
-    assert not unused, "add these commands to interface/steps.txt"
+    taken = {f"keystead {fact.subject} " for fact in released[LAST] if fact.kind == kind}
+    unused = {name for name in commands if not any(step.startswith(f"{name} ") for step in taken)}
+    excused = {f"keystead {name}" for names in WITHOUT_RESULT.values() for name in names}
+    assert unused == excused & commands, "add the further commands to interface/steps.txt"
+
+
+def test_every_released_command_of_the_steps_has_run_at_a_terminal(released):
+    recorded = {fact.subject for fact in released[LAST] if fact.kind == Kind.QUESTION}
+    commands = [step for step in steps.read() if step.is_command]
+    missing = [
+        step.text for step in commands if not {step.text, step.without_yes().text} & recorded
+    ]
+    assert not missing
+
+
+@pytest.mark.parametrize(
+    ("script", "status", "output"),
+    [
+        ("echo 'Sure?' >&2; echo done; exit 3", 3, "done\n"),
+        ("test -t 0 -a -t 1 -a -t 2", 0, ""),
+        ("read answer", terminal.ASKS, ""),
+        ("sleep 1; head -n 1 </dev/tty", terminal.ASKS, ""),
+        ("stty -echo", terminal.ASKS, ""),
+    ],
+)
+def test_only_a_command_that_waits_for_an_answer_asks(script, status, output, tmp_path):
+    assert terminal.run(["sh", "-c", script], tmp_path, os.environ)[:2] == (status, output)
 
 
 HELP = """Usage: keystead [OPTIONS] --key <KEY> [FILE]
@@ -104,6 +156,20 @@ impl One {
     pub fn new(size: u8) -> Self {
     }
 }
+"""
+COLUMNS = """Keys of the account:
+KeyId  State    Aliases
+1      Enabled
+Keep   Enabled  alias/a
+There are 2 keys.
+"""
+ROWS = """Age     3
+Copies
+Folder  /backups
+
+Archive
+Age    4
+Place  /archive
 """
 # Each reader with a text, the replacements that break a user, and those that do not.
 READERS = {
@@ -139,6 +205,18 @@ READERS = {
         "a,b\n1,2",
         [("a,b", "b,a"), ("a,b", "a,b,c")],
         [("1", "3")],
+    ),
+    "columns": (
+        lambda text: tables.of_output("list", text),
+        COLUMNS,
+        [("KeyId", "Key  "), ("State    Aliases", "Aliases  State"), ("State  ", "Spec  State")],
+        [("Aliases", "Aliases  Age"), ("Keep", "2   "), ("Keys of", "All keys in"), ("are", "is")],
+    ),
+    "rows": (
+        lambda text: tables.of_output("show", text),
+        ROWS,
+        [("Copies\n", ""), ("Age     3\n", ""), ("Age    4\n", ""), ("Place", "Store")],
+        [("Copies", "Copies  2"), ("Copies", "Copies\nFailure"), ("/backups", "/other")],
     ),
     "labels": (
         lambda text: uses.of_output("GET metrics", text),

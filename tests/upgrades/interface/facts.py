@@ -5,6 +5,8 @@ import enum
 import re
 import typing
 
+COLUMN_SEPARATOR = " | "
+
 
 class Kind(enum.StrEnum):
     COMMAND = "command"
@@ -14,6 +16,8 @@ class Kind(enum.StrEnum):
     EXIT_CODE = "exit"
     JSON = "json"
     CSV = "csv"
+    TABLE = "table"
+    QUESTION = "question"
     SETTING = "setting"
     METRIC = "metric"
     ROUTE = "route"
@@ -52,6 +56,9 @@ def follows(fact, detail):
     if fact.kind == Kind.JSON:
         # A member that was null or empty may have content.
         return detail.startswith(tuple(fact.detail + mark for mark in ".[:"))
+    if fact.kind == Kind.TABLE:
+        # A table may get further columns at its end.
+        return detail.startswith(fact.detail + COLUMN_SEPARATOR)
     return False
 
 

@@ -1,22 +1,28 @@
-"""Runs steps.txt against a node, and reads the statuses and the form of each output."""
+"""Runs steps.txt against a node, and reads the statuses, the outputs and the questions.
 
+Most steps change the node, and cannot be repeated. So each way to take them has its own node."""
+
+import concurrent.futures
 import contextlib
+import functools
+import itertools
 import json
+import os
 import pathlib
 import re
 import shlex
 import string
 import subprocess
+import tempfile
+import threading
 import time
-import typing
 
-import jmespath
 import urllib3
 from protocols.transit.sign_in import ISSUER
 from support import xks_proxy
 from support.node import ACCOUNT, OTHER_ACCOUNT, clean_environment, eventually, whole_lines
-from support.sealing import initialise, unformed
-from upgrades.interface import preparations
+from support.sealing import PASSPHRASE, initialise, unformed
+from upgrades.interface import preparations, steps, tables, terminal
 from upgrades.interface.facts import Fact, Kind
 
 # A command that never ends has started once it prints a record or its address.
@@ -28,7 +34,6 @@ XKS_METADATA = {
     "kmsOperation": "Encrypt",
     "kmsRequestId": "1",
 }
-EXPORT = re.compile(r"^export (\w+)='?([^'\n]*)", re.M)
 ALLOW = {"Effect": "Allow", "Principal": {"AWS": ACCOUNT}}
 FILES = {
     "declared.toml": f"""
@@ -46,31 +51,92 @@ FILES = {
     "jwks.json": ISSUER.jwks(),
     "xks-credentials": " ".join(XKS_CREDENTIAL),
 }
-
-
-class Step(typing.NamedTuple):
-    status: str
-    text: str
-    keeps: str
-
-    def kept(self, output):
-        return {
-            name: jmespath.search(path, json.loads(output)) if path else output.strip()
-            for name, _, path in (one.partition("=") for one in self.keeps.split())
-        }
-
-
-def steps():
-    text = pathlib.Path(__file__).with_name("steps.txt").read_text()
-    pattern = r"^(?:(\d+|await|start|prepare): )?([^#\n].*?)(?: => (.*))?$"
-    return [Step(*parts) for parts in re.findall(pattern, text, re.M)]
+# It is null until the node has rehearsed its archive, which only a slow run lives to see.
+LATE_MEMBER = ".Archives[].RestoredAgeSeconds"
+SILENT = "asks nothing"
+SILENT_IF_UNTIDY = "asks nothing if two variables name the cluster"
+# The helpers that choose ports and make clients of AWS are not made for threads.
+PREPARING = threading.Lock()
 
 
 def of_program(program, declared):
-    """`declared` has the facts of the program's sources, which tell the settings that it knows."""
-    with unformed(size=1) as cluster, contextlib.ExitStack() as background:
+    """`declared` has the facts of the program's sources, which tell what it knows."""
+    # A program that ignores the variable would look for a node that is installed on this machine.
+    has_profiles = any(fact.detail == "KEYSTEAD_PROFILE" for fact in declared)
+    chosen = [step for step in steps.read() if has_profiles or step.status != "profile"]
+
+    def take_all(way):
+        with new_user(program, declared) as user:
+            return {fact for step in chosen for fact in way(user, step)}
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        return set().union(*threads.map(take_all, [as_written, in_other_format, at_a_terminal]))
+
+
+def as_written(user, step):
+    """A step with an unexpected status gives no facts: that program lacks the feature."""
+    if step.status == "prepare":
+        user.prepare(step.text)
+        return []
+    status, output, error = user.take(step)
+    if not step.expects(status):
+        print(f"{step.text}: status {status}: {' '.join(error.split())[:200]}")
+        return []
+    return facts_of(step, status, output)
+
+
+def in_other_format(user, step):
+    """Gives the table of a step that asks for JSON, and the JSON of a step that does not."""
+    other = step.in_other_format()
+    # The later steps need what this one keeps, or at least what it changes.
+    is_taken = not other or step.keeps
+    if is_taken:
+        user.take_unobserved(step)
+    if other:
+        status, output, _ = user.take(other)
+        if other.expects(status):
+            return facts_of(other, status, output)
+    if not is_taken:
+        user.take_unobserved(step)
+    return []
+
+
+def at_a_terminal(user, step):
+    """Tries a command without its `--yes` and with it, each in an untidy shell and then in a tidy
+    one, until it runs without a question. Nobody answers, so a try that asks has no effect."""
+    forms = dict.fromkeys([step.without_yes(), step]) if step.is_command else []
+    for form, is_untidy in itertools.product(forms, [True, False]):
+        status, _, _ = user.take(form, functools.partial(user.run_at_terminal, is_untidy=is_untidy))
+        # A script relies on no question about an untidy shell, so such a question may go away.
+        if status == terminal.ASKS and not is_untidy:
+            yield Fact(Kind.QUESTION, form.text, "asks")
+        if form.expects(status):
+            # Tidying the shell gives no reason to ask.
+            details = [SILENT, SILENT_IF_UNTIDY] if is_untidy else [SILENT]
+            yield from (Fact(Kind.QUESTION, form.text, detail) for detail in details)
+            if step.status != "start":
+                return
+            break
+    user.take_unobserved(step)
+
+
+def facts_of(step, status, output):
+    kind = Kind.EXIT_CODE if step.is_command else Kind.ROUTE
+    statuses = step.status if "," in step.status else str(status)
+    facts = [Fact(kind, step.text, statuses), *of_output(step.text, output)]
+    if step.is_command:
+        facts += tables.of_output(step.text, output)
+    return facts
+
+
+@contextlib.contextmanager
+def new_user(program, declared):
+    with contextlib.ExitStack() as stack:
+        with PREPARING:
+            cluster = stack.enter_context(unformed(size=1))
         [node] = cluster.nodes
-        node.program, folder = program, cluster.folder
+        node.program = program
+        folder = cluster.folder
         (folder / "archive").mkdir()
         for name, text in FILES.items():
             (folder / name).write_text(text)
@@ -86,15 +152,24 @@ def of_program(program, declared):
         node.own["oidc.issuer"] = [{"url": ISSUER.url, "jwks_file": str(folder / "jwks.json")}]
         node.configure()
         initialise(node)
-        user = User(node.start(), background)
-        return {fact for step in steps() for fact in user.take(step)}
+        yield User(node.start(), stack)
 
 
 class User:
     def __init__(self, node, background):
-        self.node, self.background, self.cookie = node, background, ""
+        self.node = node
+        self.folder = node.cluster.folder
+        self.background = background
+        self.cookie = ""
         key, secret = node.credentials(ACCOUNT)
-        self.variables = node.exports | {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+        self.environment = clean_environment(
+            **node.exports,
+            # `keystead login` writes these two files.
+            AWS_CONFIG_FILE=str(self.folder / "aws-config"),
+            AWS_SHARED_CREDENTIALS_FILE=str(self.folder / "aws-credentials"),
+        )
+        self.environment |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+        self.profile = {"KEYSTEAD_PROFILE": str(preparations.write_profile(node))}
         self.values = {
             "account": ACCOUNT,
             "other": OTHER_ACCOUNT,
@@ -103,47 +178,74 @@ class User:
             "clients": node.endpoint,
             "operations": node.operations,
             "node": shlex.join(["--config", str(node.configuration)]),
+            "passphrase": PASSPHRASE,
             "VAULT_TOKEN": "",
         }
 
-    def take(self, step):
-        """A step with an unexpected status gives no facts: that program lacks the feature."""
-        text = string.Template(step.text).safe_substitute(self.values)
-        if step.status == "prepare":
-            self.values |= getattr(preparations, text)(self.node, self.values)
-            return
-        is_route = text[0].isupper()
-        if step.status == "await":
-            status, output, error = self.repeat(step, text)
-        elif step.status == "start":
-            status, output, error = self.start(text)
-        else:
-            status, output, error = self.send(text) if is_route else self.run(text)
-        if status not in ([int(step.status)] if step.status.isdigit() else [0, 200, 204]):
-            print(f"{step.text}: status {status}: {' '.join(error.split())[:200]}")
-            return
-        yield Fact(Kind.ROUTE if is_route else Kind.EXIT_CODE, step.text, str(status))
-        yield from of_output(step.text, output)
-        self.values |= dict(EXPORT.findall(output)) | step.kept(output)
+    def prepare(self, name):
+        with PREPARING:
+            prepared = getattr(preparations, name)(self.node, self.values)
+            if isinstance(prepared, contextlib.AbstractContextManager):
+                prepared = self.background.enter_context(prepared)
+        self.values |= prepared
 
-    def repeat(self, step, text):
+    def take(self, step, run=None):
+        """Returns the status, the output and the error. `run` runs a command in another way than
+        with pipes."""
+        if not run:
+            run = self.start if step.status == "start" else self.run
+        if not step.is_command:
+            result = self.send(self.filled_in(step))
+        elif step.status == "await":
+            result = self.repeat(step, run)
+        else:
+            result = run(step)
+        status, output, _ = result
+        if step.expects(status):
+            self.values |= step.kept(output)
+        return result
+
+    def take_unobserved(self, step):
+        """Takes a step only for the sake of the later ones."""
+        if step.status == "prepare":
+            self.prepare(step.text)
+        elif step.keeps or not step.text.startswith(("GET ", "LIST ")):
+            self.take(step)
+
+    def environment_for(self, step, is_untidy=False):
+        if is_untidy:
+            # The profile has the node's name, and this variable has its address.
+            endpoint = {"AWS_ENDPOINT_URL_KMS": f"https://127.0.0.1:{self.node.port}"}
+            return self.environment | self.profile | endpoint
+        return self.environment | (self.profile if step.status == "profile" else {})
+
+    def filled_in(self, step):
+        return string.Template(step.text).safe_substitute(self.values)
+
+    def command_and_input(self, step):
+        command, _, piped = self.filled_in(step).partition(steps.INPUT)
+        return [self.node.program, *shlex.split(command)], piped
+
+    def repeat(self, step, run):
         runs = []
 
         def is_ready():
-            runs.append(self.run(text))
+            runs.append(run(step))
             status, output, _ = runs[-1]
+            if status == 0:
+                return None not in step.kept(output).values()
             # A release that lacks the command exits with 2.
-            return status == 2 or (status == 0 and None not in step.kept(output).values())
+            return status in (2, terminal.ASKS)
 
-        eventually(is_ready, 120, lambda: f"{text}: {runs[-1]}\n{self.node.last_words()}")
+        eventually(is_ready, 120, lambda: f"{step.text}: {runs[-1]}\n{self.node.last_words()}")
         return runs[-1]
 
-    def run(self, text):
-        command, _, piped = text.partition(" <<< ")
+    def run(self, step):
+        command, piped = self.command_and_input(step)
         done = subprocess.run(
-            [self.node.program, *shlex.split(command)],
-            cwd=self.node.cluster.folder,
-            env=clean_environment(**self.variables),
+            command,
+            cwd=self.folder,
+            env=self.environment_for(step),
             input=piped,
             capture_output=True,
             text=True,
@@ -151,24 +253,38 @@ class User:
         )
         return done.returncode, done.stdout, done.stderr
 
-    def start(self, text):
+    def run_at_terminal(self, step, is_untidy):
+        """Ends a command that would go on running."""
+        command, piped = self.command_and_input(step)
+        input_file = self.folder / "standard-input"
+        input_file.write_text(piped)
+        return terminal.run(
+            command,
+            self.folder,
+            self.environment_for(step, is_untidy),
+            input_file=input_file if piped else None,
+            until=STARTED if step.status == "start" else None,
+        )
+
+    def start(self, step):
         """Leaves a command running until the last step is taken."""
-        log = self.node.cluster.folder / f"{text.split()[0]}.out"
+        command, _ = self.command_and_input(step)
+        descriptor, name = tempfile.mkstemp(suffix=".out", dir=self.folder)
         process = subprocess.Popen(
-            [self.node.program, *shlex.split(text)],
-            cwd=self.node.cluster.folder,
-            env=clean_environment(**self.variables),
+            command,
+            cwd=self.folder,
+            env=self.environment_for(step),
             stdin=subprocess.DEVNULL,
-            stdout=self.background.enter_context(log.open("w")),
+            stdout=self.background.enter_context(os.fdopen(descriptor, "w")),
             stderr=subprocess.DEVNULL,
         )
         self.background.callback(process.wait)
         self.background.callback(process.kill)
 
         def printed():
-            return STARTED.search(whole_lines(log))
+            return STARTED.search(whole_lines(pathlib.Path(name)))
 
-        eventually(lambda: process.poll() is not None or printed(), 120, lambda: text)
+        eventually(lambda: process.poll() is not None or printed(), 120, lambda: step.text)
         if process.poll() is not None:
             return None, "", f"it has ended with status {process.returncode}"
         return 0, printed()[0], ""
@@ -188,7 +304,10 @@ class User:
         elif self.values.get("console", "").startswith(f"{url.netloc}/"):
             headers = {"Cookie": self.cookie, "Origin": f"http://{url.netloc}"}
         with urllib3.PoolManager(timeout=120, retries=False, **tls) as pool:
-            reply = pool.request(method, url.url, body=body or None, headers=headers)
+            try:
+                reply = pool.request(method, url.url, body=body or None, headers=headers)
+            except urllib3.exceptions.NewConnectionError:
+                return None, "", "its server does not listen"
         if cookie := re.match(r"(.*?); Path=(.*?)/;", reply.headers.get("Set-Cookie", "")):
             self.cookie, self.values["console"] = cookie[1], url.netloc + cookie[2]
         return reply.status, reply.data.decode(), reply.data.decode()
@@ -203,11 +322,12 @@ def signed_for_xks(url, members):
 
 def of_output(step, output):
     for document in documents(output):
-        yield from (Fact(Kind.JSON, step, member) for member in members(document))
+        for member in members(document):
+            yield Fact(Kind.JSON, step, LATE_MEMBER if member.startswith(LATE_MEMBER) else member)
     if re.search(r"[ =]csv\b", step):
         # A further column breaks a reader that counts them, so the whole header is one fact.
         yield Fact(Kind.CSV, step, output.partition("\n")[0].removesuffix("\r"))
-    for name, _ in EXPORT.findall(output):
+    for name, _ in steps.EXPORT.findall(output):
         yield Fact(Kind.VARIABLE, step, name)
     for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", output, re.M):
         # Raft's counters appear at their first event, which depends on timing. sources.py has them.
