@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{CloudTrail, DeliveryOptions, keys};
 
+const INTERVAL: Duration = Duration::from_secs(1);
 const ACCOUNTS: [&str; 2] = ["111111111111", "222222222222"];
 const LAST_DIGESTS: &str = "AWSLogs/222222222222/CloudTrail-Digest/";
 
@@ -69,7 +70,7 @@ impl World {
             region: None,
             endpoint: None,
         };
-        let options = Some(DeliveryOptions { location, interval: Duration::from_secs(1) });
+        let options = Some(DeliveryOptions { location, interval: INTERVAL });
         self.service =
             CloudTrail::new(self.service.region.clone(), self.service.trail.clone(), options);
         let delivered = Arc::get_mut(&mut self.service).unwrap().delivered.as_mut().unwrap();
@@ -93,7 +94,11 @@ impl World {
     async fn fails_after(&self, milliseconds: u64) -> bool {
         let recorder = PrometheusBuilder::new().build_recorder();
         let _recording = metrics::set_default_local_recorder(&recorder);
-        let _ = timeout(Duration::from_millis(milliseconds), self.service.run_delivery()).await;
+        let _ = timeout(
+            Duration::from_millis(milliseconds),
+            self.service.clone().run_delivery(INTERVAL),
+        )
+        .await;
         recorder.handle().render().contains("keystead_audit_delivery_failing 1")
     }
 
