@@ -176,8 +176,8 @@ tasks! {
 
         /// Keeps the setting `backup.archive_before_use` in the state.
         StrictArchiveSetting: Endless, periodic(QUICK);
-        /// Compares a starting node with the archive, and then runs the archive's other jobs.
-        Archive: Endless;
+        /// Compares a starting node with the archive, and then runs the jobs that write, until a fork.
+        Archive: Finite;
         /// Writes the segments.
         ArchiveWriter: Endless, periodic(SLOW);
         /// Writes, tests and removes the base backups.
@@ -185,7 +185,7 @@ tasks! {
         /// Lets the key material serve that the archive has.
         ArchiveConfirmation: Endless, periodic(QUICK);
         /// Notes the times of changes, from which the archive's lag is computed.
-        ArchiveLag: Endless, periodic(QUICK);
+        ArchiveLag: Finite, periodic(QUICK);
         /// Lists this cluster's files, and looks for other histories among them.
         ArchiveSurvey: Endless, periodic(SLOW);
         /// Looks for the archives of other timelines.

@@ -1,6 +1,6 @@
-//! Starts the jobs of each place. Each restarts on its own, so a new writer does not ask the witness again.
+//! Starts the jobs of each place. Each restarts on its own.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -8,6 +8,7 @@ use keystead_background::{Job, TaskHandle, every, idle};
 use keystead_crypto::keyring::Keyring;
 use keystead_raft::Node;
 use keystead_region::region::RegionServer;
+use keystead_types::UnixMillis;
 use tokio::time::{Instant, sleep};
 
 use super::archiver::{
@@ -27,15 +28,20 @@ pub fn spawn_archive(
 ) -> Vec<TaskHandle> {
     let mut jobs = Vec::new();
     for place in &archive.places {
-        let context = (Arc::clone(server), Arc::clone(place), Arc::new(schedule.clone()));
-        jobs.push(place.job(Job::ArchiveRollCalls).spawn(
-            context.clone(),
-            |(server, place, _)| async move {
-                roll_calls::answer_roll_calls(server.node(), server.keyring(), &place).await;
-            },
-        ));
-        jobs.push(place.job(Job::Archive).spawn(context, |(server, place, schedule)| async move {
-            run_place(server.node(), server.keyring(), &place, Some(&schedule)).await;
+        let context = (Arc::clone(server), Arc::clone(place));
+        let roll_calls = place.job(Job::ArchiveRollCalls);
+        jobs.push(roll_calls.spawn(context.clone(), |(server, place)| async move {
+            roll_calls::answer_roll_calls(server.node(), server.keyring(), &place).await;
+        }));
+        // The lag must keep growing while the other jobs fail.
+        jobs.push(place.job(Job::ArchiveLag).spawn(context, |(server, place)| async move {
+            note_changes(server.node(), &place).await;
+        }));
+        let context =
+            Arc::new((Arc::clone(server), Arc::clone(place), schedule.clone(), OnceLock::new()));
+        jobs.push(place.job(Job::Archive).spawn(context, |context| async move {
+            let (server, place, schedule, serving_since) = &*context;
+            run_place(server.node(), server.keyring(), place, Some(schedule), serving_since).await;
         }));
     }
     jobs
@@ -47,14 +53,22 @@ pub fn write_forever<'a>(
     keyring: &'a Keyring,
     place: &'a ArchivePlace,
 ) -> BoxFuture<'a, ()> {
-    run_place(node, keyring, place, None)
+    Box::pin(async move {
+        let serving_since = OnceLock::new();
+        tokio::join!(
+            note_changes(node, place),
+            run_place(node, keyring, place, None, &serving_since)
+        );
+    })
 }
 
+/// `serving_since` outlasts a restart of this job. It is set when the witness has let the node serve.
 fn run_place<'a>(
     node: &'a Node,
     keyring: &'a Keyring,
     place: &'a ArchivePlace,
     schedule: Option<&'a Schedule>,
+    serving_since: &'a OnceLock<UnixMillis>,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let folder = place.folder(wait_for_quorum(node).await);
@@ -65,16 +79,23 @@ fn run_place<'a>(
             let confirm = || strict::confirm_all_material(&archiver);
             return place.job(Job::ArchiveConfirmation).run(confirm).await;
         }
-        let noting = place.job(Job::ArchiveLag).run(|| note_changes(node, place));
-        tokio::join!(noting, keep_until_stopped(&archiver, schedule));
+        keep_until_stopped(&archiver, schedule, serving_since).await;
     })
 }
 
-async fn keep_until_stopped(archiver: &Archiver<'_>, schedule: Option<&Schedule>) {
+/// Returns when the node has left its cluster for a fork.
+async fn keep_until_stopped(
+    archiver: &Archiver<'_>,
+    schedule: Option<&Schedule>,
+    serving_since: &OnceLock<UnixMillis>,
+) {
     let mut writer = Writer::new(archiver);
-    Box::pin(witness::compare(archiver, &mut writer)).await;
+    // Files must never stop a node that serves.
+    if serving_since.get().is_none() {
+        Box::pin(witness::compare(archiver, &mut writer)).await;
+    }
+    let serving_since = *serving_since.get_or_init(|| archiver.node.local_time());
     archiver.place.release_reads();
-    let serving_since = archiver.node.local_time();
     let stopped = async {
         while archiver.node.fork().is_none() {
             sleep(IDLE_POLL_INTERVAL).await;
@@ -114,6 +135,11 @@ async fn wait_for_quorum(node: &Node) -> ArchiveId {
 
 /// Notes the times of changes, also while the writer waits for the place.
 async fn note_changes(node: &Node, place: &ArchivePlace) {
+    idle(wait_for_quorum(node)).await;
+    // A drill archives nothing, so it has no lag.
+    if node.view().lineage().is_drill() {
+        return;
+    }
     every(Duration::ZERO, || async {
         let view = node.view();
         place.lock().note_change(view.last_change_index());
