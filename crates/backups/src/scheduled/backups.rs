@@ -35,11 +35,19 @@ struct Backups<'a> {
     written_at: Option<Instant>,
     /// Whether that backup is damaged or gone, so that another test of it cannot pass.
     needs_replacement: bool,
+    has_looked_for_untested: bool,
 }
 
 pub(super) async fn keep_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
     let written = PathBuf::new();
-    let backups = Backups { server, schedule, written, written_at: None, needs_replacement: false };
+    let backups = Backups {
+        server,
+        schedule,
+        written,
+        written_at: None,
+        needs_replacement: false,
+        has_looked_for_untested: false,
+    };
     upkeep::keep(backups, schedule.interval).await;
 }
 
@@ -47,6 +55,20 @@ impl Backups<'_> {
     fn folder(&self) -> io::Result<BackupDir> {
         let folder = BackupDir::for_node(self.server, self.schedule);
         folder.ok_or_else(|| io::Error::other("the Region is not initialised"))
+    }
+
+    /// The node or this job may have ended between writing a backup and testing it. That backup would
+    /// put the next one off, and never be copied. So the first run takes it for its own work.
+    async fn take_over_untested(&mut self) -> io::Result<Writing> {
+        if std::mem::replace(&mut self.has_looked_for_untested, true) {
+            return Ok(Writing::NotDue);
+        }
+        let folder = self.folder()?;
+        let Some(path) = spawn_blocking(move || folder.own_untested_backup()).await?? else {
+            return Ok(Writing::NotDue);
+        };
+        self.written = path;
+        Ok(Writing::Done)
     }
 
     async fn is_due(&self) -> bool {
@@ -69,7 +91,7 @@ impl Series for Backups<'_> {
 
     async fn write_if_due(&mut self) -> io::Result<Writing> {
         if !self.is_due().await {
-            return Ok(Writing::NotDue);
+            return self.take_over_untested().await;
         }
         let began = Instant::now();
         let view = self.server.barrier(began + BARRIER_TIMEOUT).await.map_err(io::Error::other)?;
@@ -79,6 +101,7 @@ impl Series for Backups<'_> {
         self.written = writing.await??;
         self.written_at = Some(began);
         self.needs_replacement = false;
+        self.has_looked_for_untested = true;
         Ok(Writing::Done)
     }
 

@@ -77,6 +77,13 @@ impl BackupDir {
         Ok(candidates.collect())
     }
 
+    /// Returns the cluster's newest backup, if this node has written it and it has passed no test.
+    pub fn own_untested_backup(&self) -> io::Result<Option<PathBuf>> {
+        let is_open =
+            |file: &BackupFile| !file.verified && !self.owner.is_from_other_node(&file.name);
+        Ok(self.newest(false)?.filter(is_open).map(|file| file.path))
+    }
+
     /// Returns the cluster's newest backup. If `must_be_verified`, skips unverified backups.
     fn newest(&self, must_be_verified: bool) -> io::Result<Option<BackupFile>> {
         let mut found = self.list_newest_first()?.into_iter();
