@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: A background task of {{ $labels.instance }} has failed, or hangs.
           runbook: >-
-            For a node, `keystead health` names the task and the next step. For a gateway, read its log, and
+            For a node, `keystead health` names the task and the next step. For a gateway, save its log, and
             restart it. See docs/recover/node-down.md#a-background-task-fails-or-hangs.
 
       - alert: KeysteadNodeSealed

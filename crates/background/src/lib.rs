@@ -35,7 +35,7 @@ pub use panics::install_panic_hook;
 pub use priority::{block_at_low_priority, lower_own_priority, spawn_at_low_priority};
 pub use slices::{give_way, hurry, hurry_after, in_slices, spawn};
 pub use supervisor::{
-    EssentialTask, FaultKind, Job, JobInstance, Next, Periodic, TaskFailure, TaskFault, TaskHandle,
-    check_essential_tasks, every, idle, repeat, task_faults, wait_for_task_failure,
+    EssentialTask, FaultKind, Job, JobInstance, Latch, Next, Periodic, TaskFailure, TaskFault,
+    TaskHandle, check_essential_tasks, every, idle, repeat, task_faults, wait_for_task_failure,
 };
 pub use unsupervised::{spawn_blocking, spawn_for_request};

@@ -30,7 +30,7 @@ pub fn spawn_blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(move || {
         catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
             if let Some(caller) = caller {
-                caller.record_failure();
+                caller.note_panic_of_thread();
             }
             resume_without_secrets(panic)
         })

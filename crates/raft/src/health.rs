@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_background::TaskFailure;
+use keystead_background::{Latch, TaskFailure};
 use tokio::sync::watch;
 
 /// A latch that records the first fatal error, and is never reset.
@@ -42,9 +42,9 @@ impl Health {
     }
 
     /// Returns the function through which the supervisor reports the failure of a task.
-    pub(crate) fn task_latch(&self) -> impl FnOnce(TaskFailure) + Send + use<> {
+    pub(crate) fn task_latch(&self) -> impl Latch + use<> {
         let health = self.clone();
-        move |failure| drop(health.fail("running Raft", io::Error::other(failure)))
+        move |failure: TaskFailure| drop(health.fail("running Raft", io::Error::other(failure)))
     }
 
     /// Runs `step` unless the node has failed. An error from `step` is recorded as fatal.

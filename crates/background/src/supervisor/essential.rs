@@ -1,6 +1,7 @@
 //! Stops the process when an essential task ends unexpectedly.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::{fmt, io, thread};
 
 use futures::future::BoxFuture;
@@ -28,6 +29,11 @@ impl fmt::Display for TaskFailure {
 
 impl std::error::Error for TaskFailure {}
 
+/// A function that tells a component of the failure of one of its tasks.
+pub trait Latch: Fn(TaskFailure) + Send + Sync + 'static {}
+
+impl<F: Fn(TaskFailure) + Send + Sync + 'static> Latch for F {}
+
 /// Waits until an essential task has failed. The process must then stop.
 pub async fn wait_for_task_failure() -> TaskFailure {
     *FIRST_FAILURE.wait().await
@@ -44,7 +50,7 @@ impl EssentialTask {
         self,
         work: impl Future<Output = T> + Send + 'a,
     ) -> impl Future<Output = Result<T, TaskFailure>> + Send + 'a {
-        self.run_with_latch(work, |_| ())
+        self.run_with_latch(work, drop)
     }
 
     /// Like [`Self::run`], for a component with a failure latch of its own. `trip_latch` is called
@@ -52,21 +58,21 @@ impl EssentialTask {
     pub fn run_with_latch<'a, T: Send + 'a>(
         self,
         work: impl Future<Output = T> + Send + 'a,
-        trip_latch: impl FnOnce(TaskFailure) + Send + 'a,
+        trip_latch: impl Latch,
     ) -> impl Future<Output = Result<T, TaskFailure>> + Send + 'a {
         self.supervise(Box::pin(work), trip_latch)
     }
 
     /// Runs `work` in a task of its own.
     pub fn spawn(self, work: impl Future<Output = ()> + Send + 'static) -> TaskHandle {
-        self.spawn_with_latch(work, |_| ())
+        self.spawn_with_latch(work, drop)
     }
 
     /// Like [`Self::run_with_latch`], in a task of its own.
     pub fn spawn_with_latch(
         self,
         work: impl Future<Output = ()> + Send + 'static,
-        trip_latch: impl FnOnce(TaskFailure) + Send + 'static,
+        trip_latch: impl Latch,
     ) -> TaskHandle {
         let supervised = self.run_with_latch(work, trip_latch);
         TaskHandle::spawn(async {
@@ -82,11 +88,11 @@ impl EssentialTask {
         self,
         thread_name: &str,
         work: impl FnOnce() + Send + 'static,
-        trip_latch: impl FnOnce(TaskFailure) + Send + 'static,
+        trip_latch: impl Latch,
     ) -> io::Result<thread::JoinHandle<()>> {
         thread::Builder::new().name(thread_name.to_owned()).spawn(move || {
             if let Err(end) = judge(self.declaration(), catch_unwind(AssertUnwindSafe(work))) {
-                self.fail(end, trip_latch);
+                self.fail(end, &trip_latch);
             }
         })
     }
@@ -102,18 +108,19 @@ impl EssentialTask {
     async fn supervise<T>(
         self,
         work: BoxFuture<'_, T>,
-        trip_latch: impl FnOnce(TaskFailure),
+        trip_latch: impl Latch,
     ) -> Result<T, TaskFailure> {
         let task = self.declaration();
-        // Only periodic work can be late. The others have nothing to report while the process runs.
-        let ended = match task.late_after {
-            Some(_) => RunningTask::register(task, None).enter(attempt(task, work)).await,
-            None => attempt(task, work).await,
+        let stop = Arc::new(move |end| self.fail(end, &trip_latch));
+        let stop_after_panic = {
+            let stop = Arc::clone(&stop);
+            Box::new(move || _ = stop(UnexpectedEnd::Panicked))
         };
-        ended.map_err(|end| self.fail(end, trip_latch))
+        let running = RunningTask::of_essential_task(task, stop_after_panic);
+        running.enter(attempt(task, work)).await.map_err(&*stop)
     }
 
-    fn fail(self, end: UnexpectedEnd, trip_latch: impl FnOnce(TaskFailure)) -> TaskFailure {
+    fn fail(self, end: UnexpectedEnd, trip_latch: &impl Latch) -> TaskFailure {
         let failure = TaskFailure { task: self, end };
         tracing::error!(task = self.name(), %failure, "an essential task has failed, so the process stops");
         trip_latch(failure);

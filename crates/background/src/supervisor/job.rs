@@ -71,7 +71,7 @@ impl JobInstance {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let task = self.job.declaration();
-            let running = RunningTask::register(task, self.subject);
+            let running = RunningTask::of_job(task, self.subject);
             let restarting = async {
                 // `start` itself may panic, so it is called inside the attempt.
                 while let Err(end) = attempt(task, Box::pin(async { start().await })).await {
@@ -86,6 +86,7 @@ impl JobInstance {
                 }
             };
             running.enter(restarting).await;
+            running.finish();
         })
     }
 }

@@ -14,7 +14,7 @@ mod running;
 #[cfg(test)]
 mod tests;
 
-pub use essential::{TaskFailure, check_essential_tasks, wait_for_task_failure};
+pub use essential::{Latch, TaskFailure, check_essential_tasks, wait_for_task_failure};
 pub use handle::TaskHandle;
 pub use job::JobInstance;
 pub use list::{EssentialTask, Job};

@@ -15,6 +15,8 @@ const RECOVERED_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// A task that has ended or was cancelled drops its entry, and its faults go with it.
 static RUNNING: Mutex<Vec<Weak<RunningTask>>> = Mutex::new(Vec::new());
+/// Keeps the entries of jobs that have finished after a failure, until that is no longer reported.
+static FINISHED: Mutex<Vec<Arc<RunningTask>>> = Mutex::new(Vec::new());
 
 tokio::task_local! {
     static CURRENT: Arc<RunningTask>;
@@ -37,6 +39,7 @@ pub enum FaultKind {
 
 /// Returns the present faults of the tasks of this process, sorted by task.
 pub fn task_faults() -> Vec<TaskFault> {
+    FINISHED.lock().retain(|job| job.fault().is_some());
     let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();
     let mut faults: Vec<_> = running.iter().filter_map(|task| task.fault()).collect();
     // Several listeners may watch one certificate, and a development node may have several Regions.
@@ -45,10 +48,14 @@ pub fn task_faults() -> Vec<TaskFault> {
     faults
 }
 
+type StopProcess = Box<dyn Fn() + Send + Sync>;
+
 pub(crate) struct RunningTask {
     declaration: Declaration,
     subject: Option<String>,
     record: Mutex<Record>,
+    /// Only an essential task has this.
+    stop_process: Option<StopProcess>,
 }
 
 /// All times are those of the monotonic clock, so setting the machine's clock changes nothing.
@@ -65,7 +72,24 @@ struct Record {
 }
 
 impl RunningTask {
-    pub(super) fn register(declaration: Declaration, subject: Option<String>) -> Arc<Self> {
+    pub(super) fn of_job(declaration: Declaration, subject: Option<String>) -> Arc<Self> {
+        Self::new(declaration, subject, None).register()
+    }
+
+    pub(super) fn of_essential_task(
+        declaration: Declaration,
+        stop_process: StopProcess,
+    ) -> Arc<Self> {
+        let task = Self::new(declaration, None, Some(stop_process));
+        // Unless it can be late, it has nothing to report while the process runs.
+        if task.is_periodic() { task.register() } else { Arc::new(task) }
+    }
+
+    fn new(
+        declaration: Declaration,
+        subject: Option<String>,
+        stop_process: Option<StopProcess>,
+    ) -> Self {
         let record = Record {
             last_run: Instant::now(),
             pause: Duration::ZERO,
@@ -73,7 +97,11 @@ impl RunningTask {
             failures: 0,
             last_failure: None,
         };
-        let task = Arc::new(Self { declaration, subject, record: Mutex::new(record) });
+        Self { declaration, subject, record: Mutex::new(record), stop_process }
+    }
+
+    fn register(self) -> Arc<Self> {
+        let task = Arc::new(self);
         let mut running = RUNNING.lock();
         running.retain(|other| other.strong_count() > 0);
         running.push(Arc::downgrade(&task));
@@ -125,8 +153,25 @@ impl RunningTask {
         record.pause = Duration::ZERO;
     }
 
+    /// A job may fail once, and then finish within a second. Its failure must still be seen.
+    pub(super) fn finish(self: Arc<Self>) {
+        // From now on, the job is never late.
+        self.begin_idle_wait();
+        if self.fault().is_some() {
+            FINISHED.lock().push(self);
+        }
+    }
+
+    /// Reacts to a panic on a thread that this task has started.
+    pub(crate) fn note_panic_of_thread(&self) {
+        match &self.stop_process {
+            Some(stop_process) => stop_process(),
+            None => _ = self.record_failure(),
+        }
+    }
+
     /// Returns the number of failures since the task has last recovered, this one included.
-    pub(crate) fn record_failure(&self) -> u32 {
+    pub(super) fn record_failure(&self) -> u32 {
         let mut record = self.record.lock();
         let earlier = if record.recent_failure_age().is_some() { record.failures } else { 0 };
         record.failures = earlier.saturating_add(1);

@@ -1,4 +1,4 @@
-//! The tests share the process, so each names its own subject.
+//! The tests share the list of running tasks, so each names its own subject.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -11,6 +11,9 @@ use tokio::time::{Instant, sleep};
 use super::*;
 use crate::spawn_blocking;
 
+/// Each test has a paused clock of its own, by which it would misjudge the tasks of another.
+static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 const MINUTE: Duration = Duration::from_secs(60);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -21,6 +24,7 @@ fn fault_with(subject: &str) -> Option<FaultKind> {
 
 #[tokio::test(start_paused = true)]
 async fn the_pause_before_a_restart_doubles_up_to_a_minute() {
+    let _alone = ALONE.lock().await;
     let starts = Arc::new(Mutex::new(Vec::new()));
     let _job = Job::DueWork.for_subject("pauses").spawn(starts.clone(), |starts| async move {
         starts.lock().push(Instant::now());
@@ -34,6 +38,7 @@ async fn the_pause_before_a_restart_doubles_up_to_a_minute() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_recovers_after_ten_minutes_and_its_count_begins_again() {
+    let _alone = ALONE.lock().await;
     let fail = Arc::new(Notify::new());
     let _job = Job::AuditReopening.for_subject("recovery").spawn(fail.clone(), |fail| async move {
         fail.notified().await;
@@ -50,6 +55,7 @@ async fn a_job_recovers_after_ten_minutes_and_its_count_begins_again() {
 
 #[tokio::test(start_paused = true)]
 async fn only_an_endless_job_fails_by_returning() {
+    let _alone = ALONE.lock().await;
     let endless = Job::AuditReopening.for_subject("endless").spawn((), |()| async {});
     let finite = Job::GatewayProbe.for_subject("finite").spawn((), |()| async {});
     sleep(MINUTE).await;
@@ -62,7 +68,8 @@ async fn only_an_endless_job_fails_by_returning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_restarts_if_it_panics_before_its_first_poll() {
+async fn a_job_that_fails_once_and_then_finishes_is_still_reported() {
+    let _alone = ALONE.lock().await;
     let mut calls = 0;
     let start = || {
         calls += 1;
@@ -71,14 +78,18 @@ async fn a_job_restarts_if_it_panics_before_its_first_poll() {
     };
     Job::GatewayProbe.for_subject("start").run(start).await;
     assert_eq!(calls, 2);
+    assert!(matches!(fault_with("start"), Some(FaultKind::Failed { count: 1, .. })));
+    sleep(11 * MINUTE).await;
+    assert_eq!(fault_with("start"), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_failure_of_an_inner_job_leaves_its_neighbour_and_its_parent_alone() {
+    let _alone = ALONE.lock().await;
     let _parent = Job::Archive.for_subject("parent").spawn((), |()| async {
         tokio::join!(
             Job::ArchiveWriter.for_subject("writer").run(|| async { panic!("for the test") }),
-            Job::ArchiveLag.for_subject("neighbour").run(|| every(MINUTE, || async {})),
+            Job::ArchiveSurvey.for_subject("neighbour").run(|| every(MINUTE, || async {})),
         );
     });
     sleep(20 * MINUTE).await;
@@ -88,6 +99,7 @@ async fn the_failure_of_an_inner_job_leaves_its_neighbour_and_its_parent_alone()
 
 #[tokio::test(start_paused = true)]
 async fn a_run_that_hangs_is_late_until_it_ends() {
+    let _alone = ALONE.lock().await;
     let go_on = Arc::new(Notify::new());
     let _job = Job::DueWork.for_subject("hang").spawn(go_on.clone(), |go_on| async move {
         every(MINUTE, || go_on.notified()).await;
@@ -103,6 +115,7 @@ async fn a_run_that_hangs_is_late_until_it_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_pause_is_not_late() {
+    let _alone = ALONE.lock().await;
     let _job = Job::DueWork.for_subject("pause").spawn((), |()| every(YEAR, || async {}));
     sleep(YEAR / 2).await;
     assert_eq!(fault_with("pause"), None);
@@ -110,6 +123,7 @@ async fn a_long_pause_is_not_late() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_wait_is_not_late_but_a_hang_after_it_is() {
+    let _alone = ALONE.lock().await;
     let _job = Job::DueWork.for_subject("idle").spawn((), |()| {
         every(MINUTE, || async {
             idle(sleep(YEAR)).await;
@@ -126,6 +140,7 @@ async fn an_idle_wait_is_not_late_but_a_hang_after_it_is() {
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_on_a_blocking_thread_counts_for_the_job_that_ignores_it() {
+    let _alone = ALONE.lock().await;
     let job = Job::GatewayProbe.for_subject("blocking").run(|| async {
         let _ = spawn_blocking(|| panic!("for the test")).await;
         pending::<()>().await;
@@ -146,15 +161,23 @@ async fn the_unexpected_end_of_an_essential_task_trips_both_latches() {
     tokio::task::yield_now().await;
     assert_eq!(check_essential_tasks(), Ok(()), "a finite or a cancelled task has not failed");
 
-    let (trip_latch, latch) = tokio::sync::oneshot::channel();
-    let trip_latch = |failure| trip_latch.send((failure, check_essential_tasks())).unwrap();
+    let (reports, mut reported) = tokio::sync::mpsc::unbounded_channel();
+    let trip_latch = move |failure| reports.send((failure, check_essential_tasks())).unwrap();
     let panicking = || panic!("for the test");
-    EssentialTask::LogFlusher.spawn_thread("test", panicking, trip_latch).unwrap();
+    EssentialTask::LogFlusher.spawn_thread("test", panicking, trip_latch.clone()).unwrap();
     let first = wait_for_task_failure().await;
     assert_eq!(first.to_string(), "the task LogFlusher has panicked");
-    assert_eq!(latch.await.unwrap(), (first, Ok(())), "the component's latch comes first");
+    assert_eq!(
+        reported.recv().await.unwrap(),
+        (first, Ok(())),
+        "the component's latch comes first"
+    );
 
     let second = EssentialTask::AdminSocket.run(async {}).await.unwrap_err();
     assert_eq!(second.to_string(), "the task AdminSocket has ended unexpectedly");
+
+    let ignoring = async { drop(spawn_blocking(panicking).await) };
+    EssentialTask::Snapshots.run_with_latch(ignoring, trip_latch).await.unwrap();
+    assert_eq!(reported.try_recv().unwrap().0.to_string(), "the task Snapshots has panicked");
     assert_eq!(check_essential_tasks(), Err(first));
 }
