@@ -1,8 +1,10 @@
 """The tasks that only `keystead dev` has, or starts in its own way."""
 
 import pytest
-from support.node import Node
-from tasks.faults import OF_DEVELOPMENT, await_restart, await_stop, needs_hooks
+from server.test_dev_controls import reset
+from support.archive_sites import new_key
+from support.node import Node, eventually
+from tasks.faults import OF_DEVELOPMENT, SECONDS, await_restart, await_stop, needs_hooks
 
 pytestmark = needs_hooks
 
@@ -29,3 +31,13 @@ def test_a_job_restarts(tmp_path, faults):
     with faults.panicking("DueWork"):
         await_restart(node, "DueWork")
     assert node.stop() == 0
+
+
+def test_a_reset_outlasts_the_loss_of_the_admin_socket(tmp_path):
+    node = Node(["--ephemeral", "--demo"], {"TMPDIR": str(tmp_path)}).start()
+    [socket] = tmp_path.glob("*/admin.sock")
+    socket.unlink()
+    socket.mkdir()
+    reset(node)
+    eventually(lambda: "stopped serving the admin socket" in node.output(), SECONDS, node.output)
+    assert new_key(node.client()) and node.stop() == 0

@@ -39,14 +39,28 @@ pub(super) async fn start(
                 () = socket.serve(readiness, audit, Box::pin(std::future::pending())) => return,
                 Ok(()) = states.changed() => {}
             }
-            socket = match AdminSocket::bind(&path).await {
-                Ok(socket) => socket,
-                Err(error) => {
-                    return tracing::error!(%error, "stopped serving the admin socket after an error");
-                }
-            };
+            socket = bind_again(&path, &mut states).await;
         }
     });
     task.detach();
     Ok(())
+}
+
+/// The node serves on without its socket, as when a cleaner has removed the temporary directory. The
+/// next reset tries again.
+async fn bind_again(
+    path: &Path,
+    states: &mut watch::Receiver<Arc<ResettableState>>,
+) -> AdminSocket {
+    loop {
+        match AdminSocket::bind(path).await {
+            Ok(socket) => return socket,
+            Err(error) => {
+                tracing::error!(%error, "stopped serving the admin socket after an error")
+            }
+        }
+        if states.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
 }
