@@ -1,12 +1,15 @@
 """KEYSTEAD_PROFILE names production, while the user tries something on a development node."""
 
+import contextlib
 import subprocess
 
 import pytest
 from cluster.test_finding_a_node import machines_of, write_profile
 from support import ports
+from support.archive_sites import spare_machine
 from support.audit_trail import development_node
 from support.cluster import running
+from support.link import Link
 from support.node import ACCOUNT, EXPORT, REGION, binary, clean_environment
 from support.typist import Typist
 
@@ -38,7 +41,9 @@ def test_the_printed_lines_override_the_profile(server, trial, profile):
     assert (count_keys(server), count_keys(trial)) == (in_production, in_trial + 1)
 
 
-@pytest.mark.parametrize("line", ["key create", "user create ann", "account create 970000000098"])
+@pytest.mark.parametrize(
+    "line", ["key create", "user create ann", "account create 970000000098", "console"]
+)
 def test_a_user_at_a_terminal_can_decline(server, trial, profile, tmp_path, line):
     before = count_keys(server)
     person = Typist(f"{binary()} {line}", tmp_path, trial.shell(**profile))
@@ -102,14 +107,35 @@ def is_asked(production, tmp_path):
     return is_asked
 
 
+def drop_access_key(folder):
+    """Leaves the profile of an operator."""
+    file = folder / "aws-config"
+    file.write_text(file.read_text().partition("aws_access_key_id")[0])
+
+
 def test_another_name_of_the_same_cluster_causes_no_question(production, is_asked, tmp_path):
     other_name = f"https://localhost:{production.nodes[0].port}"
     assert not is_asked("key create", other_name)
     assert not is_asked("key create", is_asked.machine_that_is_down)
-    (tmp_path / "aws-config").write_text(
-        (tmp_path / "aws-config").read_text().partition("aws_access_key_id")[0]
-    )
+    with contextlib.closing(Link(f"127.0.0.1:{production.nodes[0].port}")) as balancer:
+        assert not is_asked("key create", f"https://{balancer.address}")
+    drop_access_key(tmp_path)
     assert not is_asked("account create 970000000099", other_name)
+
+
+def test_a_restored_copy_is_another_cluster(production, is_asked, tmp_path):
+    """It has the same CA and the same access keys."""
+    backup = tmp_path / "production.backup"
+    production.nodes[0].done("backup", "create", backup)
+    copy = spare_machine(production)
+    try:
+        copy.done("backup", "restore", backup, "--yes", "--drill")
+        assert count_keys(copy.start()) == count_keys(production.nodes[0])
+        assert is_asked("key create", copy.endpoint)
+    finally:
+        production.nodes.remove(copy)
+        if copy.is_running:
+            copy.kill()
 
 
 def test_an_operator_is_asked_only_before_a_change(trial, is_asked):
@@ -124,6 +150,8 @@ def test_a_shared_ca_does_not_make_two_clusters_one(production, is_asked, tmp_pa
         assert is_asked("key create", endpoint)
         (tmp_path / "ca.pem").write_bytes(production.authority.pem + staging.authority.pem)
         assert is_asked("key create", endpoint)
+        drop_access_key(tmp_path)
+        assert is_asked("account create 970000000096", endpoint)
 
 
 def test_a_script_with_yes_is_not_asked_at_a_terminal(server, trial, profile, tmp_path):

@@ -7,10 +7,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use futures::future::join_all;
 use http::Uri;
-use keystead_net::client::PooledClient;
-use keystead_net::trusted_cas;
 use serde_json::json;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
@@ -18,13 +16,15 @@ use tokio::time::timeout;
 use crate::client::Client;
 use crate::credentials::Credentials;
 use crate::profile_setting::Setting;
+use crate::route::{Route, Trust};
 use crate::sections::Section;
 use crate::settings::parse_endpoint;
 use crate::shared_files::SharedFiles;
-use crate::transport::{error_code, is_https, read_cas, try_connection};
+use crate::transport::is_https;
 use crate::{machines, profile_folder};
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// A person waits for each step of the comparison, and sees nothing meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The endpoints that the two variables name. The profile's counts.
 pub struct Conflict {
@@ -43,45 +43,47 @@ pub async fn find() -> Option<Conflict> {
     let of_profile = parse_endpoint(&files.endpoint(&name, "kms")?).ok()?;
     let profile = files.profile(&name)?;
     let folder = Path::new(&name);
-    if of_profile.authority() == of_variable.authority() || is_listed(folder, &of_variable) {
-        return None;
-    }
-    let comparing = async {
-        if is_https(&of_variable) {
-            accepts_profile(&of_variable, folder, &profile).await
-        } else {
-            share_an_address(&of_profile, &of_variable).await
-        }
-    };
-    let is_same_cluster = matches!(timeout(TIMEOUT, Box::pin(comparing)).await, Ok(Ok(true)));
+    let is_same_cluster = leads_to_known_address(&of_variable, &of_profile, folder).await
+        || Box::pin(have_same_identity([&of_variable, &of_profile], folder, &profile)).await;
     (!is_same_cluster).then_some(Conflict { of_profile, of_variable })
 }
 
-/// Whether the endpoint is one of the profile's machines, which may be down.
-fn is_listed(folder: &Path, endpoint: &Uri) -> bool {
-    machines::read(folder).unwrap_or_default().iter().any(|machine| {
-        !machine.is_removed
-            && endpoint.host().is_some_and(|host| host.eq_ignore_ascii_case(&machine.host))
-            && port_of(endpoint) == machine.client_port
-    })
+/// Whether the endpoint leads to the profile's own, or to one of its machines. They may be down or sealed.
+async fn leads_to_known_address(endpoint: &Uri, of_profile: &Uri, folder: &Path) -> bool {
+    let machines = machines::read(folder).unwrap_or_default();
+    let present = machines.into_iter().filter(|machine| !machine.is_removed);
+    let mut known: Vec<_> = present.map(|machine| (machine.host, machine.client_port)).collect();
+    known.push(host_and_port(of_profile));
+    let (host, port) = host_and_port(endpoint);
+    known.retain(|(_, known_port)| *known_port == port);
+    if known.iter().any(|(known_host, _)| known_host.eq_ignore_ascii_case(&host)) {
+        return true;
+    }
+    let others = join_all(known.iter().map(|(known_host, _)| addresses_of(known_host, port)));
+    let (own, others) = tokio::join!(addresses_of(&host, port), others);
+    others.iter().any(|addresses| !addresses.is_disjoint(&own))
 }
 
-/// Whether the endpoint has a certificate from the profile's CA, and knows the profile's access key.
-/// The CA alone proves little, because a company's CA signs for all its clusters.
-async fn accepts_profile(endpoint: &Uri, folder: &Path, profile: &Section) -> Result<bool> {
-    let cas = read_cas("the profile's CA", &folder.join(profile_folder::CA_FILE))?;
-    let tls = trusted_cas::client_config(cas)?;
-    let Some(credentials) = access_key_in(profile) else {
-        // The profile of an operator has only a certificate.
-        return Ok(try_connection(tls, endpoint.clone()).await.is_ok());
-    };
-    let region = profile.get(Setting::Region).context("the profile has no Region")?;
-    let client = Client::new(endpoint.clone(), region, credentials);
-    let pool = PooledClient::new(tls, None);
-    Ok(match client.call_pooled(&pool, "ListKeys", &json!({ "Limit": 1 })).await {
-        Ok(_) => true,
-        Err(error) => error_code(&error) == Some("AccessDeniedException"),
-    })
+/// Whether both endpoints name the same cluster and timeline. That they accept the same CA and access key
+/// proves nothing, because a restored copy does that too.
+async fn have_same_identity(endpoints: [&Uri; 2], folder: &Path, profile: &Section) -> bool {
+    let [first, second] = endpoints.map(|endpoint| identity_at(endpoint, folder, profile));
+    let answers = timeout(TIMEOUT, async { tokio::join!(first, second) }).await;
+    matches!(answers, Ok((Some(first), Some(second))) if first == second)
+}
+
+/// Returns the cluster's id and its timeline, which nodes before 0.7.0 do not tell.
+async fn identity_at(endpoint: &Uri, folder: &Path, profile: &Section) -> Option<(String, String)> {
+    // Without a certificate from the profile's CA, an endpoint gets no signed request.
+    if !is_https(endpoint) {
+        return None;
+    }
+    let trust = Trust::file_or_system(Some(folder.join(profile_folder::CA_FILE)));
+    let client =
+        Client::new(endpoint.clone(), profile.get(Setting::Region)?, access_key_in(profile)?);
+    let client = client.with_route(Route::trusting(trust));
+    let caller = client.call_service("keystead", "Keystead.GetCaller", &json!({})).await.ok()?;
+    Some((caller["ClusterId"].as_str()?.to_owned(), caller["Timeline"].as_str()?.to_owned()))
 }
 
 fn access_key_in(profile: &Section) -> Option<Credentials> {
@@ -92,16 +94,16 @@ fn access_key_in(profile: &Section) -> Option<Credentials> {
     })
 }
 
-/// Without TLS, an endpoint cannot prove who it is. So it gets no request, and only its address counts.
-async fn share_an_address(one: &Uri, other: &Uri) -> Result<bool> {
-    Ok(!addresses_of(one).await?.is_disjoint(&addresses_of(other).await?))
+/// A name that cannot be resolved has no addresses.
+async fn addresses_of(host: &str, port: u16) -> HashSet<SocketAddr> {
+    match timeout(TIMEOUT, lookup_host((host, port))).await {
+        Ok(Ok(addresses)) => addresses.collect(),
+        _ => HashSet::new(),
+    }
 }
 
-async fn addresses_of(endpoint: &Uri) -> Result<HashSet<SocketAddr>> {
-    let host = endpoint.host().context("the endpoint has no host")?.trim_matches(['[', ']']);
-    Ok(lookup_host((host, port_of(endpoint))).await?.collect())
-}
-
-fn port_of(endpoint: &Uri) -> u16 {
-    endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 })
+fn host_and_port(endpoint: &Uri) -> (String, u16) {
+    let host = endpoint.host().unwrap_or_default().trim_matches(['[', ']']);
+    let port = endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 });
+    (host.to_owned(), port)
 }

@@ -22,6 +22,9 @@ crate::messages! {
         pub web_identity: Option<WebIdentity>,
         /// Whether the node's setting `health.account` names the caller's account.
         pub is_health_account: bool,
+        /// With the timeline, this tells a cluster from all others, also from its restored copies.
+        pub cluster_id: Option<String>,
+        pub timeline: Option<String>,
     }
 
     pub struct WebIdentity {

@@ -32,7 +32,6 @@ pub const WITHOUT_CHANGE: &[&str] = &[
     "cluster status",
     "completions",
     "config check",
-    "console",
     "console serve",
     "credentials exchange",
     "credentials list",

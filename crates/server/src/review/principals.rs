@@ -35,6 +35,8 @@ pub(super) fn caller(
             .collect(),
         copy_proofs_since: (reviewer.view.cluster_version() >= COPY_PROOFS_VERSION)
             .then(|| reviewer.view.copy_proofs_since().0),
+        cluster_id: reviewer.view.cluster_id().map(|id| id.to_string()),
+        timeline: Some(reviewer.view.incarnation().to_string()),
         ..api::Caller::default()
     })
 }

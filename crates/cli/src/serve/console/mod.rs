@@ -21,7 +21,7 @@ use keystead_review_api::GetCaller;
 use keystead_terminal::output::{print_escaped, print_line};
 use keystead_terminal::process::harden_process;
 use keystead_terminal::prompt::eprint_line;
-use keystead_terminal::signals;
+use keystead_terminal::{profile_conflict, signals};
 use keystead_types::AccountId;
 
 use crate::arguments::RegionArguments;
@@ -68,6 +68,8 @@ pub async fn run(arguments: ConsoleArguments) -> Result<()> {
     let profile = node.profile().map(str::to_owned);
     let region = node.region_name();
     settings::select(profile.as_deref(), Some(&region));
+    // Its pages make changes. Even with `--endpoint-url`, it calls the profile's cluster as its operator.
+    profile_conflict::confirm(None).await?;
     let stopped = signals::listen()?;
     if keystead_aws_client::profile_folder::current().is_none() {
         node.clear_profile();
