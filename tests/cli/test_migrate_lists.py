@@ -292,6 +292,24 @@ def test_a_refused_page_does_not_drop_the_archived_objects(node):
     assert done.returncode == 1 and "to its end, after 2 objects" in done.stderr, done.stderr
 
 
+def test_it_says_that_it_could_not_ask_for_archived_objects(node):
+    def locate(payload, _):
+        return None if payload.all("STORAGE_STATUS_MASK") else list(OBJECTS)[offset_in(payload) :]
+
+    done = migrate_kmip(node, 4, locate, "--plan")
+    assert output(done) and "lacks archived objects" in done.stderr, done.stderr
+
+
+def test_it_says_that_it_could_not_check_a_list_without_paging(node):
+    def locate(payload, _):
+        if payload.all("ATTRIBUTE"):
+            raise ConnectionAbortedError
+        return list(OBJECTS)[:3]
+
+    done = migrate_kmip(node, 2, locate, "--plan")
+    assert "cannot check whether the list is complete" in done.stderr, done.stderr
+
+
 @pytest.mark.parametrize(("limit", "status"), [(3, 1), (5, 0)])
 def test_a_limit_of_a_kmip_server_without_paging_is_found_out(node, limit, status):
     def locate(payload, _):

@@ -12,6 +12,7 @@ use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_net::client_certificate::read_ca_certificates;
 use keystead_net::tls::{load_certified_key, provider};
 use keystead_net::trusted_cas;
+use keystead_terminal::prompt::warn;
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -48,6 +49,7 @@ pub(super) struct Source {
     stream: TlsStream<TcpStream>,
     minor: i32,
     ignores_offsets: bool,
+    has_refused_mask: bool,
     /// The highest Located Items that the server has reported.
     pub located: usize,
 }
@@ -75,7 +77,8 @@ impl Source {
             TlsConnector::from(Arc::new(config)).connect(name, stream).await.context(TLS_ADVICE)
         };
         let stream = timeout(TIMEOUT, connecting).await??;
-        let mut source = Self { stream, minor: 1, ignores_offsets: false, located: 0 };
+        let mut source =
+            Self { stream, minor: 1, ignores_offsets: false, has_refused_mask: false, located: 0 };
         source.minor = match source.call(Operation::DiscoverVersions, Vec::new()).await {
             Ok(versions) => {
                 let number = |version: &Item, tag| version.value.child(tag)?.as_integer();
@@ -105,7 +108,14 @@ impl Source {
         // By default, Locate leaves out archived objects. A server without an archive may refuse the mask.
         let mut storage = Some(Item::integer(tags::STORAGE_STATUS_MASK, ON_LINE_AND_ARCHIVED));
         let mut page = match self.page_at(0, storage.clone()).await {
-            Err(error) if error.is::<Refused>() => Vec::new(),
+            Err(error) if error.is::<Refused>() => {
+                if !std::mem::replace(&mut self.has_refused_mask, true) {
+                    warn([format!(
+                        "the list lacks archived objects, if the server has any: {error:#}"
+                    )]);
+                }
+                Vec::new()
+            }
             page => page?,
         };
         if page.is_empty() {
@@ -148,7 +158,11 @@ impl Source {
             let found = match self.page(range.map(initial_date).into()).await {
                 Ok(found) => found,
                 Err(error) if error.is::<Refused>() => continue,
-                Err(_) => return None,
+                // Some servers end the connection at a search that they do not know.
+                Err(error) => {
+                    warn([format!("cannot check whether the list is complete: {error:#}")]);
+                    return None;
+                }
             };
             if let Some(id) = found.into_iter().find(|id| !listed.contains(id)) {
                 // A client may have made the object just now.
