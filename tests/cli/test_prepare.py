@@ -95,3 +95,10 @@ def test_it_names_the_oldest_release_that_takes_its_folders(tmp_path):
         assert knows_all_settings(releases[expected], configuration), name
         assert knows_all_settings(releases["0.5.0"], configuration) == (expected == "0.5.0"), name
     assert "need Keystead 0.6.0 or later" in prepare(binary(), tmp_path / "text", *new)
+
+
+def test_a_drill_needs_the_release_of_its_cluster(tmp_path):
+    new = "--region=eu-central-1", "--machines=a.example", "--backups=/mnt/backups"
+    prepare(binary(), tmp_path / "new", *new)
+    drill = f"--kit={tmp_path}/new/recovery-kit.txt", "--drill-machine=d.example", "--json"
+    assert json.loads(prepare(binary(), tmp_path / "drill", *drill))["MinimumRelease"] == "0.6.0"

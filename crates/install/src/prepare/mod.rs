@@ -40,11 +40,13 @@ use keystead_terminal::prompt::warn;
 struct Preparation {
     kit: Kit,
     files: NewDirectory,
+    /// The oldest release that the machines may run.
+    release: &'static str,
 }
 
 pub fn run(arguments: &PrepareArguments) -> Result<()> {
     harden_process();
-    let Preparation { kit, files } =
+    let Preparation { kit, files, release } =
         prepare(arguments, &mut Terminal).context("nothing was written")?;
     // From here on, a signal does not end the command, so that it leaves no draft behind.
     let _shutdowns = ShutdownSignals::watch()?;
@@ -66,8 +68,8 @@ pub fn run(arguments: &PrepareArguments) -> Result<()> {
         warn(warnings(&kit));
         warn(arguments.replace.iter().copied().filter_map(warning_of_replacement));
     }
-    print_line(&summary(&kit, arguments)?.join("\n"))?;
-    print_json_result(&summary_to_json(&kit, arguments))
+    print_line(&summary(&kit, release, arguments)?.join("\n"))?;
+    print_json_result(&summary_to_json(&kit, release, arguments))
 }
 
 fn prepare(arguments: &PrepareArguments, prompts: &mut dyn Prompts) -> Result<Preparation> {
@@ -86,9 +88,15 @@ fn prepare(arguments: &PrepareArguments, prompts: &mut dyn Prompts) -> Result<Pr
     };
     if let Some(name) = profile_name(arguments) {
         let files = files::render_profile(&kit, name, arguments)?;
-        return Ok(Preparation { kit, files });
+        return Ok(Preparation { release: kit.minimum_release(), kit, files });
     }
+    let release_of_cluster = kit.minimum_release();
     kit.apply(arguments)?;
+    // The folder of a drill needs less than its cluster does, but must restore that cluster's backups.
+    let release = match arguments.drill {
+        Some(_) => release_of_cluster.max(kit.minimum_release()),
+        None => kit.minimum_release(),
+    };
     let passphrase = match known_passphrase {
         Some(known) if !arguments.replace.contains(&Replaced::Passphrase) => known,
         _ => prompts.new_passphrase()?,
@@ -99,7 +107,7 @@ fn prepare(arguments: &PrepareArguments, prompts: &mut dyn Prompts) -> Result<Pr
         kit.record_history()?;
     }
     let files = files::render(&kit, &seal, arguments)?;
-    Ok(Preparation { kit, files })
+    Ok(Preparation { kit, files, release })
 }
 
 /// Returns the operator or reader whose profile is all that the command writes.
@@ -200,7 +208,7 @@ fn installations<'a>(
     })
 }
 
-fn summary_to_json(kit: &Kit, arguments: &PrepareArguments) -> Value {
+fn summary_to_json(kit: &Kit, release: &str, arguments: &PrepareArguments) -> Value {
     let path = |name: &str| arguments.directory.join(name).display().to_string();
     let machines = installations(kit, arguments).map(|(host, option)| {
         json!({
@@ -212,15 +220,14 @@ fn summary_to_json(kit: &Kit, arguments: &PrepareArguments) -> Value {
     json!({
         "AccountId": kit.member.account,
         "Region": kit.region,
-        "MinimumRelease": kit.minimum_release(),
+        "MinimumRelease": release,
         "Machines": Vec::from_iter(machines),
         "Profile": path(PROFILE),
         "RecoveryKit": arguments.drill.is_none().then(|| path(KIT_FILE)),
     })
 }
 
-fn release_summary(kit: &Kit, arguments: &PrepareArguments) -> String {
-    let release = kit.minimum_release();
+fn release_summary(release: &str, arguments: &PrepareArguments) -> String {
     // The kit does not know which release its cluster runs by now.
     let of_cluster =
         if arguments.kit.is_some() { ", and none older than the cluster has run" } else { "" };
@@ -229,7 +236,7 @@ fn release_summary(kit: &Kit, arguments: &PrepareArguments) -> String {
     )
 }
 
-fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
+fn summary(kit: &Kit, release: &str, arguments: &PrepareArguments) -> Result<Vec<String>> {
     let path = |name: &str| -> Result<String> {
         let path = arguments.directory.join(name).display().to_string();
         Ok(shlex::try_quote(&path)?.into_owned())
@@ -246,7 +253,7 @@ fn summary(kit: &Kit, arguments: &PrepareArguments) -> Result<Vec<String>> {
         lines.push(renewal_summary(kit)?);
         lines.extend(arguments.renewal.further_steps());
     }
-    lines.push(release_summary(kit, arguments));
+    lines.push(release_summary(release, arguments));
     lines.push("\nInstall the folders in this order:".into());
     let adds_machines = !arguments.add_machine.is_empty();
     for (host, option) in installations(kit, arguments) {
