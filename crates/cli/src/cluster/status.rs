@@ -8,6 +8,7 @@ use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::arguments::ShowNodeArguments;
+use crate::command_line::spellings;
 
 pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     let status = arguments.node.connect_to_one_node().await?.status().await?;
@@ -91,7 +92,24 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
         }
         rows.push(row);
     }
+    if spellings::is_called_as("status") {
+        add_earlier_labels(&mut rows);
+    }
     (columns, rows)
+}
+
+/// Repeats the renamed rows at the end, under the labels that they had up to release 0.4.0.
+fn add_earlier_labels(rows: &mut Vec<Value>) {
+    for (label, earlier) in [
+        ("Timeline", "Incarnation"),
+        ("Other timelines", "Other incarnations"),
+        ("Longest clock jump", "Longest leap"),
+    ] {
+        if let Some(mut row) = rows.iter().find(|row| row["Region"] == label).cloned() {
+            row["Region"] = earlier.into();
+            rows.push(row);
+        }
+    }
 }
 
 /// Returns a Region's status fields: JSON name, table label and value.
