@@ -146,7 +146,7 @@ fn the_steps_for_a_new_machine_name_only_that_machine() {
     let arguments = CommandLine::parse_from(line).arguments;
     let mut kit = Kit::generate(&"eu-central-1".parse().unwrap(), None).unwrap();
     kit.machines = vec!["a.example".into(), "b.example".into()];
-    let steps = summary(&kit, &arguments).unwrap().join("\n");
+    let steps = summary(&kit, kit.minimum_release(), &arguments).unwrap().join("\n");
     assert!(steps.contains("install b.example") && !steps.contains("a.example"), "{steps}");
     assert!(!steps.contains("--restore"));
 }
