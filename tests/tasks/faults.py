@@ -84,7 +84,7 @@ def task_of(label):
 
 
 def await_restart(process, task):
-    """Waits until a job that keeps panicking has failed again after a restart, with a longer pause."""
+    """Waits until a job has failed again after a restart, and has got a longer pause."""
 
     def pauses():
         failures = "\n".join(logged(process, "a background task has failed"))
@@ -96,8 +96,11 @@ def await_restart(process, task):
 
 
 def await_stop(process, task, kms=None):
-    """Waits until the panic of an essential task has stopped the process. The client `kms` makes changes
-    meanwhile, because the threads of the log and of the audit trail run only when they get work."""
+    """Waits until the panic of an essential task has stopped the process.
+
+    The client `kms` makes changes meanwhile, because the threads of the log and of the audit trail
+    run only when they get work.
+    """
 
     def has_stopped():
         if kms:

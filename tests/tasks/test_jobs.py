@@ -1,5 +1,5 @@
-"""Each job of a node restarts after a panic, periodic work that hangs is reported, and a request that
-panics ends alone."""
+"""Each job of a node restarts after a panic, periodic work that hangs is reported, and a request
+that panics ends alone."""
 
 import contextlib
 
@@ -69,7 +69,10 @@ def test_a_job_restarts_after_a_panic(node, faults, task):
 
 def test_all_periodic_work_is_reported_while_it_hangs(node, faults):
     def await_late(tasks):
-        eventually(lambda: reported(node, "TaskLate") >= set(tasks), SECONDS, lambda: health.ask(node))
+        def unreported():
+            return set(tasks) - reported(node, "TaskLate")
+
+        eventually(lambda: not unreported(), SECONDS, unreported)
 
     children = [task for task in of_nodes(PERIODIC) if task not in PARENTS]
     with faults.late_after(LATE_SECONDS), contextlib.ExitStack() as hangs:
