@@ -141,16 +141,12 @@ async fn an_idle_wait_is_not_late_but_a_hang_after_it_is() {
 #[tokio::test(start_paused = true)]
 async fn a_panic_on_a_blocking_thread_counts_for_the_job_that_ignores_it() {
     let _alone = ALONE.lock().await;
-    let job = Job::GatewayProbe.for_subject("blocking").run(|| async {
+    let _job = Job::GatewayProbe.for_subject("blocking").spawn((), |()| async {
         let _ = spawn_blocking(|| panic!("for the test")).await;
         pending::<()>().await;
     });
-    tokio::select! {
-        () = job => unreachable!(),
-        () = sleep(MINUTE) => {
-            assert!(matches!(fault_with("blocking"), Some(FaultKind::Failed { count: 1, .. })));
-        }
-    }
+    sleep(MINUTE).await;
+    assert!(matches!(fault_with("blocking"), Some(FaultKind::Failed { count: 1, .. })));
 }
 
 /// The latch of the process is never reset, so one test has all cases.
