@@ -32,7 +32,8 @@ def disk(tmp_path):
     options = ["-t", "tmpfs", "-o", f"size={DISK_BYTES}"]
     subprocess.run(["mount", *options, "keystead-test", folder], check=True)
     yield folder
-    subprocess.run(["umount", folder], check=True)
+    # The test restore of a backup runs in a process of its own, which may outlast its node.
+    subprocess.run(["umount", "--lazy", folder], check=True)
 
 
 def free_bytes(disk):
