@@ -83,7 +83,7 @@ conditions! {
 
     /// A background task has ended unexpectedly within the last ten minutes, which is a bug.
     TaskFailed: Critical, Member, "docs/recover/node-down.md#a-background-task-fails-or-hangs", "KeysteadTaskFaults"
-        => "The node restarts the task by itself. Report the problem with the output of `keystead \
+        => "The node retries the work automatically. Report the problem with the output of `keystead \
             diagnose`. If the task keeps failing while the other members are well, restart the node.";
     /// Periodic work has not ended a run for too long, so it may hang.
     TaskLate: Critical, Member, "docs/recover/node-down.md#a-background-task-fails-or-hangs", "KeysteadTaskFaults"

@@ -12,7 +12,7 @@ use crate::prompt::{ask_yes_no, warn};
 /// A command may connect several times, but asks at most once.
 static IS_QUESTION_DUE: AtomicBool = AtomicBool::new(false);
 
-/// Announces that the command is going to change a cluster, and that nobody has agreed to that yet.
+/// Records that the command will change a cluster, and that the user has not confirmed this yet.
 pub fn expect_change() {
     IS_QUESTION_DUE.store(true, Ordering::Relaxed);
 }

@@ -87,7 +87,7 @@ tasks! {
 }
 
 tasks! {
-    /// A task that restarts after an unexpected end. It must be able to begin anew at any moment.
+    /// A task that restarts after an unexpected end. A restart must be safe at any point of its work.
     pub enum Job {
         // The process.
 

@@ -85,7 +85,7 @@ async fn ask_if_responsive(
         answer = &mut asking => return answer,
         members = unresponsive => members.contains(&member),
     };
-    // Nobody answers a node that was removed, and `ask` says so.
+    // The members reject all calls of a removed node. `ask` reports the removal as the reason.
     if is_unresponsive && !was_removed(readiness) {
         let reason = "it is down, sealed or cut off (it has not even told its version)";
         return Answer::missing(member.name, reason);
