@@ -113,9 +113,9 @@ impl FetchConfig {
     /// Reads the bearer token to send, if one is configured.
     async fn read_token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token_file else { return Ok(None) };
-        let token = tokio::fs::read(path).await;
-        let token = token.and_then(|bytes| keystead_text_file::read_from(bytes.as_slice()));
-        let token = token.map(Zeroizing::new);
+        let file = path.clone();
+        let token = keystead_background::spawn_blocking(move || keystead_text_file::read(file));
+        let token = token.await.map_err(|error| error.to_string())?.map(Zeroizing::new);
         let token = token.map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Some(Zeroizing::new(token.trim().to_owned())))
     }

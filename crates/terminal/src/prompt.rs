@@ -1,7 +1,7 @@
 //! Talks to the operator: reads passphrases and shares, asks for confirmation, prints warnings.
 
 use std::fmt::Display;
-use std::io::{BufRead, IsTerminal, stdin};
+use std::io::{BufRead, IsTerminal, Read, stdin};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_crypto::seal::passphrase::without_mark;
@@ -9,6 +9,9 @@ use keystead_crypto::seal::shares::Share;
 use zeroize::Zeroizing;
 
 use crate::output::{escape_controls, write_to_stderr};
+
+/// The same limit as for a file with a secret.
+const MAX_SECRET_INPUT_MIB: u64 = 64;
 
 /// Prints a line with secrets redacted. Uses standard error, as standard output may go to a file.
 pub fn eprint_line(text: &str) {
@@ -34,8 +37,10 @@ pub fn ask_optional_secret(prompt: &str) -> Result<Option<Zeroizing<String>>> {
             rpassword::prompt_password(escape_controls(prompt)).context("ask for a secret")?;
         return Ok(Some(secret_in_line(&Zeroizing::new(typed))));
     }
-    for line in stdin().lock().lines() {
+    let mut input = stdin().lock().take(MAX_SECRET_INPUT_MIB << 20);
+    while let Some(line) = input.by_ref().lines().next() {
         let line = Zeroizing::new(line.context("read a secret")?);
+        ensure!(input.limit() > 0, "read a secret: it is larger than {MAX_SECRET_INPUT_MIB} MiB");
         if !without_mark(&line).trim().is_empty() {
             return Ok(Some(secret_in_line(&line)));
         }

@@ -27,7 +27,12 @@ pub fn read_from(reader: impl Read) -> io::Result<String> {
 
 /// Like [`read`], for formats that tolerate text in another encoding, such as the comments in PEM.
 pub fn read_bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    decode(read_limited(File::open(path)?)?)
+    decode(read_raw(path)?)
+}
+
+/// Reads a small file that may be binary, with the limit of a text file.
+pub fn read_raw(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    read_limited(File::open(path)?)
 }
 
 /// Removes byte order marks, and converts UTF-16 to UTF-8. Other bytes stay as they are.

@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 
 /// Returns the client's own certificate from a file that may also have its issuers and its key.
 pub fn read_of_client(path: &Path) -> Result<Vec<u8>> {
-    let bytes = std::fs::read(path)?;
+    let bytes = keystead_text_file::read_raw(path)?;
     let mut found = match describe(&bytes) {
         Some(_) => vec![bytes],
         None => {

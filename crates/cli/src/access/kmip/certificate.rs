@@ -167,7 +167,8 @@ impl NewFolder {
     /// TrueNAS checks both the node and its own certificate against this one file.
     fn write_cas(&mut self, issuer: Option<&str>) -> Result<()> {
         let Some(path) = ca_bundle_path()? else { return Ok(()) };
-        let mut cas = std::fs::read(&path).with_context(|| format!("read {}", path.display()))?;
+        let mut cas = keystead_text_file::read_raw(&path)
+            .with_context(|| format!("read {}", path.display()))?;
         if let Some(issuer) = issuer {
             cas = keystead_text_file::decode(cas)?;
             cas.push(b'\n');

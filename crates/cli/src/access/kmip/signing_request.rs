@@ -27,7 +27,7 @@ impl PublicKeyData for RequestedKey {
 
 /// Returns the subject and the public key. The issuer chooses the extensions.
 pub(super) fn read(path: &Path) -> Result<(DistinguishedName, RequestedKey)> {
-    let der = der_of(std::fs::read(path)?)
+    let der = der_of(keystead_text_file::read_raw(path)?)
         .context("the file must have exactly one certificate signing request, in PEM or DER")?;
     let Ok((_, request)) = X509CertificationRequest::from_der(&der) else {
         bail!("the signing request is damaged")

@@ -23,6 +23,7 @@ const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC_PREFIX, "keystead.se
 
 /// A word of at least this length may be a secret.
 const MIN_REDACTED_WORD_LEN: usize = 24;
+const MAX_LINE_MIB: u64 = 64;
 
 /// Reads the log from a file, or from standard input for `-`.
 pub fn from_file(path: &Path) -> Result<Value> {
@@ -44,10 +45,10 @@ pub async fn from_journal() -> Result<Value> {
 
 /// Returns the last `MAX_LINES` lines that the node logged. Skips all other lines, because the
 /// input may also hold audit records or the access key that `cluster init` printed.
-fn last_lines(log: impl BufRead) -> io::Result<Value> {
+fn last_lines(mut log: impl BufRead) -> io::Result<Value> {
     let (mut last, mut after_panic) = (VecDeque::new(), false);
-    for line in log.split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
+    while let Some(line) = next_line(&mut log)? {
+        let line = String::from_utf8_lossy(&line).into_owned();
         let line = strip_source_name(line.trim_start_matches('\u{feff}').trim());
         if line.starts_with('{') {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
@@ -61,6 +62,16 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
         }
     }
     Ok(last.into_iter().collect())
+}
+
+fn next_line(log: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
+    let mut line = Vec::new();
+    let mut limited = io::Read::take(log, MAX_LINE_MIB << 20);
+    limited.read_until(b'\n', &mut line)?;
+    if limited.limit() == 0 {
+        return Err(io::Error::other(format!("a line is larger than {MAX_LINE_MIB} MiB")));
+    }
+    Ok((!line.is_empty()).then_some(line))
 }
 
 fn has_plain_prefix(line: &str) -> bool {
