@@ -20,6 +20,8 @@ use crate::pipeline::ServiceError;
 use crate::resource::Resource;
 
 const DENIAL: &str = "AccessDeniedException";
+const MAX_WORD_BYTES: usize = 64;
+const MAX_MESSAGE_BYTES: usize = 400;
 
 /// Like [`decode`], for a body that may be CBOR.
 pub fn decode_request<T: DeserializeOwned>(
@@ -50,7 +52,24 @@ pub fn json_of<'a>(
 pub fn decode<T: DeserializeOwned>(body: &[u8], max_kib: usize) -> Result<T, Fault> {
     check_size(body, max_kib)?;
     serde_json::from_slice(if body.is_empty() { b"{}" } else { body })
-        .map_err(|error| Fault::new("SerializationException", error.to_string()))
+        .map_err(|error| Fault::new("SerializationException", describe_error(&error)))
+}
+
+/// Returns the parser's message. It may quote the name or the value of a member, which are shortened.
+pub fn describe_error(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    let words = message.split(' ').map(|word| without_middle(word, MAX_WORD_BYTES));
+    // A name can have spaces. The end of the message says what was expected, and where.
+    without_middle(&Vec::from_iter(words).join(" "), MAX_MESSAGE_BYTES).into_owned()
+}
+
+fn without_middle(text: &str, max_bytes: usize) -> Cow<'_, str> {
+    if text.len() <= max_bytes {
+        return Cow::Borrowed(text);
+    }
+    let start = &text[..text.floor_char_boundary(max_bytes / 2)];
+    let end = &text[text.floor_char_boundary(text.len() - max_bytes / 2)..];
+    Cow::Owned(format!("{start}...{end}"))
 }
 
 fn check_size(body: &[u8], max_kib: usize) -> Result<(), Fault> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use keystead_access::json_service::describe_error;
 use keystead_admin_api::proto::admin_server::Admin;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
@@ -654,7 +655,7 @@ impl AdminService {
         let call = call.with("request", String::from_utf8_lossy(&input.json));
         let is_handover = matches!(asked, Ok(keystead_audit_api::Request::HandOver { .. }));
         let answering = async {
-            let asked = asked.map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let asked = asked.map_err(|error| Status::invalid_argument(describe_error(&error)))?;
             let answer = self.served_region(&input.region)?.cloudtrail.execute(asked, None).await;
             Ok(proto::AuditResponse { json: answer.map_err(Status::failed_precondition)? })
         };

@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use keystead_access::json_service::describe_error;
 use keystead_api::{ErrorCode, iam_operations, kms_operations, sts_operations};
 use keystead_region::faults::{Fault, Faults};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,7 @@ struct FaultJson {
 pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
     let body = &keystead_text_file::decode(body.to_vec())?;
     let FaultJson { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
+        .map_err(|error| anyhow::anyhow!(describe_error(&error)))
         .context(
             r#"expected JSON such as {"operation":"Decrypt","error":"ThrottlingException"}"#,
         )?;
