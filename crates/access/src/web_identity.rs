@@ -131,6 +131,11 @@ impl<'a> WebIdentity<'a> {
         revoked_at.is_some_and(|time| self.claims.is_authenticated_before(time))
     }
 
+    /// Returns the issuer and the subject, which together identify the person.
+    pub fn person(&self) -> (&str, &str) {
+        (self.provider.issuer.as_str(), &self.claims.subject)
+    }
+
     /// Returns a session name for the token's subject.
     pub fn subject_session_name(&self) -> String {
         SessionName::fitting(&self.claims.subject)

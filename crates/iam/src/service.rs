@@ -5,6 +5,7 @@ use keystead_access::caller::Caller;
 use keystead_access::context::RequestContext;
 use keystead_access::credentials::AuthenticationError;
 use keystead_access::pipeline::{self, Attempt, RequestHandler};
+use keystead_api::Error;
 use keystead_api::query::{Fault, IAM_NAMESPACE, Params, ResponseFormat, STS_NAMESPACE, messages};
 use keystead_audit::{AuditTrail, Event};
 use keystead_region::region::RegionServer;
@@ -129,6 +130,21 @@ impl Service {
         Ok(())
     }
 
+    /// Each caller of STS has a share of its account's quota, so that it can always sign in.
+    fn charge_quota(&self, region: &RegionServer, caller: &Caller) -> Result<(), Error> {
+        let account = caller.principal.account();
+        if self.signing_name == IAM.signing_name {
+            return region.throttle.charge_quota(account, Class::Iam);
+        }
+        let person = caller.session.as_ref().and_then(|session| {
+            Some((session.oidc_provider.as_ref()?.arn.issuer.as_str(), session.subject.as_str()))
+        });
+        match person {
+            Some(person) => region.throttle.charge_sign_in(account, person),
+            None => region.throttle.charge_sign_in(account, caller.principal.entity_id()),
+        }
+    }
+
     fn find_action(&self, action: &str) -> Option<Action> {
         if let Some((name, handler)) =
             self.unsigned_actions.iter().find(|(name, _)| *name == action)
@@ -183,7 +199,7 @@ impl RequestHandler for QueryHandler<'_> {
         self.service.check_caller(&caller).map_err(Fault::from)?;
         let account = caller.principal.account();
         if is_first {
-            region.throttle.charge_quota(account, Class::Iam).map_err(Fault::from)?;
+            self.service.charge_quota(region, &caller).map_err(Fault::from)?;
         }
         let _admitted = region.throttle.admit(account).map_err(Fault::from)?;
         handler(

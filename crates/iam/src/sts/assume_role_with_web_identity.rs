@@ -8,7 +8,6 @@ use keystead_access::web_identity::{SessionRequest, WebIdentity, WebIdentityCont
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
-use keystead_region::throttle::Class;
 use keystead_types::IamArn;
 
 use super::{issue_credentials, parameters, without_secrets};
@@ -85,7 +84,7 @@ fn respond(
         &identity.claims.subject,
     );
     // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
-    call.region.throttle.charge_quota(arn.account, Class::Iam)?;
+    call.region.throttle.charge_sign_in(arn.account, identity.person())?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     // The claim wins, so that people cannot choose their name. Another name in the request is no
     // error, because SDKs make one up.

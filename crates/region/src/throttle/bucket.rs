@@ -13,10 +13,23 @@ impl Bucket {
     /// Takes a token at time `now`, given `rate` tokens per second. Returns `false` if the bucket
     /// is empty.
     pub(super) fn try_take(&self, now: u64, rate: u32) -> bool {
+        self.take_within(now, rate, NANOS_PER_SEC)
+    }
+
+    /// Like [`Self::try_take`], but may also take a token of the next second.
+    pub(super) fn try_borrow(&self, now: u64, rate: u32) -> bool {
+        self.take_within(now, rate, 2 * NANOS_PER_SEC)
+    }
+
+    pub(super) fn empty(&self, now: u64) {
+        self.0.fetch_max(now + NANOS_PER_SEC, Ordering::Relaxed);
+    }
+
+    fn take_within(&self, now: u64, rate: u32, window_nanos: u64) -> bool {
         let Some(one) = NANOS_PER_SEC.checked_div(u64::from(rate)) else { return false };
         let take = |full_at: u64| {
             let full_at = full_at.max(now) + one;
-            (full_at <= now + NANOS_PER_SEC).then_some(full_at)
+            (full_at <= now + window_nanos).then_some(full_at)
         };
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }

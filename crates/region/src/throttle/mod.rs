@@ -9,9 +9,11 @@ mod change_pacer;
 mod class;
 mod fair_scheduler;
 mod fair_semaphore;
+mod sign_in_shares;
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
@@ -21,6 +23,7 @@ use bucket::Bucket;
 use keystead_api::{Error, messages};
 use keystead_types::AccountId;
 use quick_cache::sync::Cache;
+use sign_in_shares::SignInShares;
 
 pub use change_pacer::{ChangePacer, KeyUseInProgress};
 pub use class::Class;
@@ -93,6 +96,7 @@ pub struct Throttle {
     in_flight: AtomicUsize,
     admitted_count: AtomicUsize,
     usage_by_account: Cache<AccountId, Arc<AccountUsage>>,
+    sign_in_shares: SignInShares,
 }
 
 /// An account's concurrent requests and token buckets.
@@ -122,6 +126,7 @@ impl Throttle {
             in_flight: AtomicUsize::new(0),
             admitted_count: AtomicUsize::new(0),
             usage_by_account: Cache::new(MAX_TRACKED_ACCOUNTS),
+            sign_in_shares: SignInShares::new(),
         }
     }
 
@@ -137,12 +142,32 @@ impl Throttle {
 
     /// Counts a request against the account's quota.
     pub fn charge_quota(&self, account: AccountId, class: Class) -> Result<(), Error> {
-        let now = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX / 2);
+        let now = self.nanos_since_start();
         let rate = self.quotas.rates_of(account).get(class);
         if self.usage(account).buckets[class as usize].try_take(now, rate) {
             return Ok(());
         }
         Err(throttling_error("quota", class.name()))
+    }
+
+    /// Counts a sign-in against the account's quota for IAM and STS. When that is used up, a caller
+    /// within its share borrows from the next second, so only the busy callers are throttled.
+    ///
+    /// `caller` must not be something that the caller can choose, such as the name of a session.
+    pub fn charge_sign_in(&self, account: AccountId, caller: impl Hash) -> Result<(), Error> {
+        let now = self.nanos_since_start();
+        let rate = self.quotas.rates_of(account).get(Class::Iam);
+        let is_within_share = self.sign_in_shares.count((account, caller), now, rate);
+        let usage = self.usage(account);
+        let bucket = &usage.buckets[Class::Iam as usize];
+        if bucket.try_take(now, rate) || (is_within_share && bucket.try_borrow(now, rate)) {
+            return Ok(());
+        }
+        Err(throttling_error("quota", Class::Iam.name()))
+    }
+
+    fn nanos_since_start(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX / 2)
     }
 
     /// Gives a request one of the `MAX_ADMITTED` slots, unless its account already holds as many
@@ -225,6 +250,17 @@ mod tests {
         assert!(charge(1, Class::Symmetric) && charge(1, Class::Symmetric));
         assert!(!charge(1, Class::Symmetric));
         assert!(charge(1, Class::Rsa) && charge(2, Class::Symmetric));
+    }
+
+    #[test]
+    fn a_busy_caller_gets_the_whole_quota_of_sign_ins_and_leaves_room_for_others() {
+        let mut few = Rates::default();
+        few.set(Class::Iam, 3);
+        let throttle = Throttle::new(RequestQuotas::new(few, HashMap::new()));
+        let signs_in = |caller| throttle.charge_sign_in(account(1), caller).is_ok();
+        assert_eq!((0..100).filter(|_| signs_in(0)).count(), 3);
+        assert!(signs_in(1) && !signs_in(1));
+        assert_eq!((2..100).filter(|caller| signs_in(*caller)).count(), 2, "one second is lent");
     }
 
     #[test]

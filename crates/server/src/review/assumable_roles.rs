@@ -19,7 +19,6 @@ use keystead_api::query::FaultCode;
 use keystead_audit::{Event, Parameters};
 use keystead_oidc::{AwsClaims, TokenError};
 use keystead_region::region::RegionServer;
-use keystead_region::throttle::Class;
 use keystead_review_api::sign_in::{
     AssumableRole, AssumableRoles, ListRolesForWebIdentity, SignInRefusal,
 };
@@ -27,7 +26,7 @@ use keystead_state::View;
 use keystead_types::{AccountId, SessionName, UnixMillis};
 use tokio::task::block_in_place;
 
-use super::turns::{Asker, Turns};
+use super::turns::Turns;
 
 /// Sign-ins have their own turns, so that they never wait behind an inventory.
 static TURNS: LazyLock<Turns> = LazyLock::new(Turns::for_this_machine);
@@ -79,7 +78,7 @@ impl Handler<'_> {
             .map_err(|refused| refuse_token(refused, account, request.now(view)))?;
         let (provider, subject) = (identity.provider, &identity.claims.subject);
         audit_identity::set_web_identity(event, &provider.arn(), &identity.audience, subject);
-        region.throttle.charge_quota(account, Class::Iam)?;
+        region.throttle.charge_sign_in(account, identity.person())?;
         let _admitted = region.throttle.admit(account)?;
         if view.is_person_revoked(account, &provider.issuer, subject) {
             let text = format!("The subject {subject:?} is revoked in account {account}.");
@@ -89,7 +88,7 @@ impl Handler<'_> {
             let text = "The provider's sign-in is from before the subject was revoked.";
             return Err(refusal(SignInRefusal::SignInPredatesRevocation, text));
         }
-        let _turn = TURNS.take(Asker::Account(account)).await?;
+        let _turn = TURNS.take_for_person(account, identity.person()).await?;
         let roles = block_in_place(|| assumable_roles(&context, &identity, &session_name))?;
         Ok(AssumableRoles { roles, region: region.name().to_string(), now: request.arrived_at.0 })
     }
