@@ -69,6 +69,8 @@ pub const CREDENTIALS_VERSION: u32 = 13;
 pub const TRANSIT_VERSION: u32 = 12;
 /// From this cluster version, the state has stored keys, and the certificates of KMIP clients.
 pub const STORED_KEYS_VERSION: u32 = 12;
+/// From this cluster version, the state remembers the certificates of removed KMIP clients.
+pub const REMOVED_KMIP_CLIENTS_VERSION: u32 = 14;
 /// From this cluster version, a version in KV can be hidden or imported, and keeps its number.
 pub const KV_DETAILS_VERSION: u32 = 13;
 /// From this cluster version, a salvage leaves each name of a stored key with one meaning.

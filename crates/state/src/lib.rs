@@ -134,6 +134,8 @@ pub mod limits {
     pub const STORED_KEY_WAITING_DAYS: u64 = 30;
     /// The maximum number of enrolled certificates.
     pub const KMIP_CLIENTS_PER_ACCOUNT: usize = 5_000;
+    /// The state remembers this many removed certificates, so that their return is audited.
+    pub const REMOVED_KMIP_CLIENTS_PER_ACCOUNT: usize = 1_000;
     /// The maximum number of known certificates of users and roles. Operators have as many.
     pub const CERTIFICATES_PER_ACCOUNT: usize = 100_000;
     /// How many links the origin of an access key or an enrolment keeps.

@@ -72,6 +72,8 @@ pub(crate) const CERTIFICATE: u8 = 0x45;
 pub(crate) const REVOCATION: u8 = 0x46;
 // From cluster version 13.
 pub(crate) const SETUP: u8 = 0x47;
+// From cluster version 14.
+pub(crate) const REMOVED_KMIP_CLIENTS: u8 = 0x4C;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]
@@ -189,6 +191,10 @@ pub(crate) fn mount(account: u64, name: &str) -> Vec<u8> {
 
 pub(crate) fn stored_key(key: &KeyId, id: &str) -> Vec<u8> {
     row_key(STORED_KEY, &[&[u8::from(key.is_multi_region())], key.bytes(), &name_hash(id)])
+}
+
+pub(crate) fn removed_kmip_clients(account: u64) -> Vec<u8> {
+    row_key(REMOVED_KMIP_CLIENTS, &[&account.to_be_bytes()])
 }
 
 pub(crate) fn kmip_client(account: u64, fingerprint: &[u8; 32]) -> Vec<u8> {

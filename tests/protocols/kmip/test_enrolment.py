@@ -1,5 +1,6 @@
 """Who gets in, with which rights, and until when."""
 
+import datetime
 import hashlib
 import json
 import ssl
@@ -101,6 +102,33 @@ def test_a_certificate_that_was_enrolled_by_fingerprint_warns_of_its_end(cluster
     [finding] = health.findings(node, "KmipCertificateExpires")
     health.follow(node, finding, lambda _, words: done(node, *words[1:]))
     health.see_end(other, "KmipCertificateExpires", asked=node)
+
+
+def test_the_return_of_a_removed_certificate_is_audited_but_not_a_stranger(node, client, tmp_path):
+    stranger = own_certificate(tmp_path)
+    done(node, "kmip", "remove", client.name, "--yes")
+    for files in (*stranger, node.authority), client.files:
+        with Connection(node.kmip_port, *files) as wire, pytest.raises(Refusal, match="enrolled"):
+            wire.locate()
+    recorded = exported(node, "--operation", "Connect")
+    [record] = [one for one in recorded if fingerprint(client.files[0]) in str(one)]
+    assert "was removed" in record["errorMessage"]
+    assert fingerprint(stranger[0]) not in str(recorded)
+    done(
+        node, "kmip", "renew", client.name, "--key", client.alias, "--certificate", client.files[0]
+    )
+    with client.connect(node) as wire:
+        wire.locate()
+
+
+def test_an_expired_certificate_is_audited(cluster, node, tmp_path):
+    issued = cluster.operators.issue(dns=["old"], ends=-datetime.timedelta(hours=1))
+    files = issued.write(tmp_path / "old.pem", tmp_path / "old.key")
+    done(node, "kmip", "enrol", "expired", "--fingerprint", fingerprint(files[0]))
+    with Connection(node.kmip_port, *files, node.authority) as wire, pytest.raises(Refusal):
+        wire.locate()
+    done(node, "kmip", "remove", "expired", "--yes")
+    assert "has expired" in str(exported(node, "--operation", "Connect"))
 
 
 def test_a_client_without_a_certificate_is_logged(node):

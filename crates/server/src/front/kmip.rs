@@ -92,7 +92,7 @@ impl StreamService for KmipService {
                 Err(Refusal { reason, fault }) => {
                     let subject = pinned_certificates::describe(&certificate).map(|it| it.subject);
                     self.report(connection.peer, reason, &fault.message, subject.as_deref());
-                    self.record_if_revoked(&certificate, client_info(&connection)).await;
+                    self.record_if_known(&certificate, client_info(&connection)).await;
                     let _ = timeout(REFUSAL_TIMEOUT, refuse_first_request(&mut connection, &fault))
                         .await;
                 }
@@ -170,22 +170,30 @@ impl KmipService {
         }
     }
 
-    /// Strangers must not fill the audit trail, but the return of a revoked certificate belongs there.
-    async fn record_if_revoked(&self, der: &[u8], client: ClientInfo) -> Option<()> {
+    /// Strangers must not fill the audit trail, but a certificate that has lost its access belongs there.
+    async fn record_if_known(&self, der: &[u8], client: ClientInfo) -> Option<()> {
         let (front, certificate) = ((self.front)(), presented_certificate::describe(der)?);
         let served = front.regions.default()?;
         let link = CredentialLink::credential(Some(self.account.number()), certificate.id.as_str());
-        if !served.server.view().is_barred(&link) {
+        let view = served.server.view();
+        let fingerprint = kmip::certificate::fingerprint(der);
+        let cause = if view.kmip_client(self.account, fingerprint).is_some() {
+            (certificate.expires <= clock::now()).then_some("The certificate has expired.")?
+        } else if view.is_barred(&link) {
+            "The certificate was revoked."
+        } else if view.had_kmip_client(self.account, fingerprint) {
+            "The enrolment of the certificate was removed."
+        } else {
             return None;
-        }
+        };
+        drop(view);
         let turns = throttle::Connection::new(client.address);
         let mut context = RequestContext::new(client, turns, RequestTrace::start(None)).ok()?;
         context.protocol = Some(kmip::PROTOCOL);
         let mut event = context.audit_event(EVENT_SOURCE, "Connect", served.server.name());
         event.recipient_account_id = Some(AsText(self.account));
         event.set_certificate(&certificate);
-        let error =
-            Error::new(ErrorCode::UnrecognizedClientException, "The certificate was revoked.");
+        let error = Error::new(ErrorCode::UnrecognizedClientException, cause);
         let _ = pipeline::reject(&served.audit, &context, event, error).await;
         Some(())
     }

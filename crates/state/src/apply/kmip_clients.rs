@@ -41,6 +41,7 @@ pub(super) fn remove(next: &mut Transition<'_>, op: &proto::RemoveKmipClient) ->
         next.put_role(Role { rights_removed_at: next.index(), ..role });
     }
     next.remove_kmip_client(op.account, fingerprint);
+    next.remember_removed_kmip_clients(op.account, &[fingerprint]);
     Ok(done())
 }
 

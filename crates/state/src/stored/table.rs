@@ -18,7 +18,7 @@ use crate::usage::UsageCounts;
 use crate::{CREDENTIALS_VERSION, proto, rows};
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-pub(super) const KINDS: [RecordKind; 44] = [
+pub(super) const KINDS: [RecordKind; 45] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -590,5 +590,15 @@ pub(super) const KINDS: [RecordKind; 44] = [
         subject: Subject::Bookkeeping,
         rows: |view| to_rows(view.setup(), |_| vec![rows::SETUP], Message::encode_to_vec),
         load: Some(|into, _, value| decode(value).map(|record| into.put_setup(record))),
+    },
+    RecordKind {
+        tag: rows::REMOVED_KMIP_CLIENTS,
+        name: "removed KMIP certificates",
+        subject: Subject::Bookkeeping,
+        rows: |view| {
+            let all = view.removed_kmip_clients.values().map(Arc::as_ref);
+            to_rows(all, |it| rows::removed_kmip_clients(it.account), Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|it| into.put_removed_kmip_clients(it))),
     },
 ];

@@ -6,9 +6,11 @@ use keystead_types::{AccountId, CredentialId, KeyId, UnixMillis};
 use prost::Message;
 
 use super::Transition;
+use crate::cluster_versions::REMOVED_KMIP_CLIENTS_VERSION;
 use crate::credentials::kmip_use_id;
+use crate::limits::REMOVED_KMIP_CLIENTS_PER_ACCOUNT;
 use crate::model::Role;
-use crate::proto::{CredentialLink, KmipClientRecord, StoredKeyRecord};
+use crate::proto::{CredentialLink, KmipClientRecord, RemovedKmipClientsRecord, StoredKeyRecord};
 use crate::rows;
 
 impl Transition<'_> {
@@ -73,8 +75,29 @@ impl Transition<'_> {
 
     pub(super) fn remove_kmip_clients_of(&mut self, role: &Role) {
         let (before, id) = (self.view.kmip_clients.clone(), role.id.to_string());
+        let mut removed = Vec::new();
         for ((account, fingerprint), _) in before.iter().filter(|(_, one)| one.role_id == id) {
             self.remove_kmip_client(*account, *fingerprint);
+            removed.push(*fingerprint);
         }
+        self.remember_removed_kmip_clients(role.account.number(), &removed);
+    }
+
+    pub(crate) fn remember_removed_kmip_clients(&mut self, account: u64, removed: &[[u8; 32]]) {
+        if removed.is_empty() || self.view.cluster_version() < REMOVED_KMIP_CLIENTS_VERSION {
+            return;
+        }
+        let earlier = self.view.removed_kmip_clients.get(&account);
+        let mut fingerprints = earlier.map(|it| it.fingerprints.clone()).unwrap_or_default();
+        fingerprints.retain(|known| removed.iter().all(|one| known != one));
+        fingerprints.extend(removed.iter().map(Vec::from));
+        fingerprints.drain(..fingerprints.len().saturating_sub(REMOVED_KMIP_CLIENTS_PER_ACCOUNT));
+        self.put_removed_kmip_clients(RemovedKmipClientsRecord { account, fingerprints });
+    }
+
+    pub(crate) fn put_removed_kmip_clients(&mut self, record: RemovedKmipClientsRecord) {
+        let old = self.view.removed_kmip_clients.get(&record.account).map(|it| it.encode_to_vec());
+        self.put_row(rows::removed_kmip_clients(record.account), old, record.encode_to_vec());
+        self.view.removed_kmip_clients.insert_mut(record.account, Arc::new(record));
     }
 }

@@ -34,7 +34,7 @@ use crate::model::{
     StoredCa, WrappedRootKey,
 };
 use crate::operators::Operators;
-use crate::proto::{KmipClientRecord, MountRecord, SetupRecord};
+use crate::proto::{KmipClientRecord, MountRecord, RemovedKmipClientsRecord, SetupRecord};
 use crate::request_results::ResultChunk;
 use crate::stored_keys::StoredKeys;
 use crate::strict_archive::StrictArchive;
@@ -87,6 +87,8 @@ pub struct View {
     pub(crate) stored_keys: StoredKeys,
     /// The enrolled certificates, by account number and fingerprint.
     pub(crate) kmip_clients: RedBlackTreeMapSync<(u64, [u8; 32]), Arc<KmipClientRecord>>,
+    /// By account number.
+    pub(crate) removed_kmip_clients: RedBlackTreeMapSync<u64, Arc<RemovedKmipClientsRecord>>,
     pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
     pub(crate) grants: GrantIndex,

@@ -34,6 +34,12 @@ impl View {
         self.kmip_clients.get(&(account.number(), fingerprint))
     }
 
+    /// Whether this is one of the last certificates whose enrolments the account has removed.
+    pub fn had_kmip_client(&self, account: AccountId, fingerprint: [u8; 32]) -> bool {
+        let record = self.removed_kmip_clients.get(&account.number());
+        record.is_some_and(|record| record.fingerprints.iter().any(|one| *one == fingerprint))
+    }
+
     /// Returns the certificates that all accounts have enrolled.
     pub fn kmip_clients(&self) -> impl Iterator<Item = &Arc<KmipClientRecord>> {
         self.kmip_clients.values()
