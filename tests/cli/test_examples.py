@@ -243,6 +243,7 @@ def take_access_away(shell):
 
 def operate(shell):
     shell.run("cluster bench", "cluster report", "cluster settings", "cluster accept-settings")
+    shell.run("cluster dismiss-revocations")
     shell.confirm("cluster confirm-time", "cluster reset-time")
     shell.run("operator exclude", "operator list-excluded", "operator readmit", "operator renewal")
     shell.run("completions", adding="&& complete -p keystead")

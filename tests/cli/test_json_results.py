@@ -196,6 +196,7 @@ def test_the_cluster_and_its_operators(site):
     assert site.ask("cluster rotate-authority") == {"PeersToUpdate": []}
     assert site.ask("cluster adopt-settings") == {"Adopted": [], "NeedsRestart": False}
     assert "Machines" in site.ask("cluster accept-settings")
+    assert site.ask("cluster dismiss-revocations") == {"Sources": []}
     for command in "cluster confirm-time", "cluster reset-time":
         result = site.ask(command)
         assert result["Changed"] is False and is_time(result["Time"])

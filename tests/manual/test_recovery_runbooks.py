@@ -22,6 +22,7 @@ EARLIER = (MISTAKES, "Go back to an earlier time")
 FAILING = (ARCHIVE, "Backups or the archive cannot be written")
 FULL_DISK = ("docs/recover/node-down.md", "A data disk is full")
 RECOVERY = (LOST_DATA, "Stop, recover, start and check")
+REPEAT = (MISTAKES, "Repeat revocations")
 SALVAGE = (MISTAKES, "Salvage keys")
 FIRST, *OTHERS = NODES
 HARNESS = os.environ.get("KEYSTEAD_HARNESS", PROGRAM.with_name("keystead-harness"))
@@ -158,9 +159,12 @@ def test_the_history_forks(site):
 @follows(EARLIER)
 @follows(RECOVERY, *"345")
 @follows(SALVAGE)
+@follows(REPEAT)
 def test_a_mistake_is_undone(site):
+    site.on_laptop("keystead user create leaver")
     before = site.on_laptop("sleep 1; date -u +%FT%TZ; sleep 1").strip()
     site.on_laptop("keystead key disable alias/first")
+    site.on_laptop("keystead credentials revoke --user leaver --yes")
     second_key = new_key(site, "second")
     third_key = new_key(site, "third")
     site.await_archive()
@@ -173,6 +177,7 @@ def test_a_mistake_is_undone(site):
         site.step(SALVAGE, step, FIRST, SOURCE="s3://backups/keystead", KEY=second_key)
     site.step(SALVAGE, "3", "laptop", KEY=second_key)
     site.step(EARLIER, "5", FIRST)
+    site.step(REPEAT, "Repeat", FIRST, SOURCE="s3://backups/keystead")
     site.on_laptop(f"keystead key enable {third_key}")
     assert_decrypts(site, "first", "second", "third")
 

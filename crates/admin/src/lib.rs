@@ -30,6 +30,7 @@ mod production;
 mod regions;
 mod renewal;
 mod repair;
+mod repeated_revocations;
 mod rights;
 mod root_of_trust;
 mod salvage;

@@ -91,6 +91,8 @@ const CALLS: &[(&str, Access)] = &[
     ("RootOfTrust/CreateBackup", Change),
     ("RootOfTrust/BackupSchedule", Read),
     ("RootOfTrust/SalvageKey", Change),
+    ("RootOfTrust/RepeatRevocations", Change),
+    ("RootOfTrust/DismissRevocations", Change),
     ("RootOfTrust/ChooseHistory", Change),
     ("Operators/ListExcludedOperators", Read),
     ("Operators/SetOperatorExcluded", Change),

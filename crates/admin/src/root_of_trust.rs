@@ -52,6 +52,8 @@ forward_to_handlers! {
     fn rotate_root(proto::RotateRootRequest) -> proto::RotateRootResponse;
     fn break_glass(proto::BreakGlassRequest) -> proto::BreakGlassResponse;
     fn salvage_key(proto::SalvageKeyRequest) -> proto::SalvageKeyResponse;
+    fn repeat_revocations(proto::RepeatRevocationsRequest) -> proto::RepeatRevocationsResponse;
+    fn dismiss_revocations(proto::DismissRevocationsRequest) -> proto::DismissRevocationsResponse;
     fn choose_history(proto::ChooseHistoryRequest) -> proto::ChooseHistoryResponse;
     fn backup_schedule(proto::BackupScheduleRequest) -> proto::BackupScheduleResponse;
     fn create_backup(proto::CreateBackupRequest) -> <AdminService as RootOfTrust>::CreateBackupStream;

@@ -256,6 +256,8 @@ fn options_decide_whether_a_line_is_an_unconfirmed_change() {
         ("bench --key alias/a", false),
         ("cluster salvage a.backup", false),
         ("cluster salvage a.backup --all", true),
+        ("cluster salvage a.backup --repeat-revocations", true),
+        ("cluster salvage a.backup --repeat-revocations --plan", false),
         ("cluster salvage a.backup --key 1234abcd-12ab-34cd-56ef-1234567890ab", true),
     ] {
         let words = split(&format!("keystead {line}"));

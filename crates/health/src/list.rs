@@ -188,6 +188,11 @@ conditions! {
     /// The node may not drop audit records when its disk is full.
     DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
 
+    // What a recovery has left.
+
+    /// A salvage has left revocations of its source, so revoked credentials may work.
+    RevocationsNotRepeated: Advice, Cluster, "docs/recover/undo-a-mistake.md#repeat-revocations";
+
     // What else expires.
 
     /// Imported key material expires soon, and its key then stops working.

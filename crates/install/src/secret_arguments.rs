@@ -21,6 +21,10 @@ pub struct SecretArguments {
 }
 
 impl SecretArguments {
+    pub fn files(&self) -> &[PathBuf] {
+        &self.files
+    }
+
     fn has_files(&self) -> bool {
         !self.files.is_empty()
     }

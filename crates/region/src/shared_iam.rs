@@ -69,6 +69,7 @@ fn changes_iam(operation: &Operation) -> bool {
         operation,
         Operation::CreateAccount(_)
             | Operation::SetAccountSuspended(_)
+            | Operation::RepeatRevocations(_)
             | Operation::RevokeSessions(_)
             | Operation::RevokeCredentials(_)
             | Operation::ReadmitPerson(_)

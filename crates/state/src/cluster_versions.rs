@@ -37,6 +37,9 @@ pub const ATOMIC_REWRAP_VERSION: u32 = 11;
 pub const PRESIGNED_RETRY_VERSION: u32 = 11;
 /// From this cluster version, an operator can add keys from another history of the cluster.
 pub const SALVAGE_VERSION: u32 = 11;
+/// From this cluster version, a salvage can repeat revocations with their original times, and the
+/// state records those that it has left.
+pub const REPEATED_REVOCATIONS_VERSION: u32 = 14;
 /// From this cluster version, new key material can wait for the archive.
 pub const STRICT_ARCHIVE_VERSION: u32 = 11;
 /// From this cluster version, the state lists the members' trails and counts key usage, and a new root

@@ -74,6 +74,8 @@ pub(crate) const REVOCATION: u8 = 0x46;
 pub(crate) const SETUP: u8 = 0x47;
 // From cluster version 14.
 pub(crate) const REMOVED_KMIP_CLIENTS: u8 = 0x4C;
+// From cluster version 14.
+pub(crate) const REVOCATION_ADVICE: u8 = 0x4D;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]

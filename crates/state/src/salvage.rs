@@ -3,6 +3,9 @@
 //! The other history is one side of a fork, a member from before a recovery, or just an old backup.
 //! `apply` uses [`Obstacle`] and [`missing_materials`], so their results are part of cluster version 11.
 
+mod advice;
+mod revocation_commands;
+mod revocations;
 mod stored_keys;
 
 use std::fmt;
@@ -17,6 +20,9 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::stored_keys::StoredKeys;
 use crate::view::View;
+pub use advice::repeating_command;
+pub use revocation_commands::REPETITIONS_PER_COMMAND;
+pub use revocations::{Cause, KeptCredential, Repetition, RepetitionPlan};
 pub use stored_keys::{ConflictKind, StoredKeyConflict};
 
 /// A key of the other history that this one lacks, or of which it lacks key material or stored keys.

@@ -46,7 +46,7 @@ use self::admission::{issue_node_cert, parse_admission};
 use self::ca_rotation::{PEERS_TO_UPDATE, await_new_ca};
 use self::status::warn_of_faults;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
-use crate::recover::{lost_majority, salvage};
+use crate::recover::{lost_majority, revocations, salvage};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -90,8 +90,10 @@ pub enum ClusterCommand {
     Recover(lost_majority::RecoverArguments),
     /// Replace the state of a member that has diverged by the state of the majority.
     Repair(repair::RepairArguments),
-    /// List the keys and revocations that only a backup or an old data directory has, and add keys.
+    /// List the keys and revocations that only a backup or an old data directory has; add or repeat them.
     Salvage(salvage::SalvageArguments),
+    /// Accept that the revocations which a salvage has left are not repeated, so that health is silent.
+    DismissRevocations(NodeArguments),
     /// Confirm that the time is right after a clock jump, so that postponed deletions take place.
     ConfirmTime(time::TimeArguments),
     /// Set the cluster clock back after the clocks of the members were ahead; all sessions end.
@@ -197,6 +199,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Recover(arguments) => lost_majority::run(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Salvage(arguments) => salvage::run(arguments).await,
+        ClusterCommand::DismissRevocations(node) => revocations::dismiss(&node).await,
         ClusterCommand::ConfirmTime(arguments) => time::confirm_time(arguments).await,
         ClusterCommand::ResetTime(arguments) => time::reset_time(arguments).await,
         ClusterCommand::Report(arguments) => Box::pin(report::run(arguments)).await,

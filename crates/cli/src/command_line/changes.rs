@@ -86,7 +86,7 @@ pub fn is_unconfirmed_change(mut matches: &ArgMatches) -> bool {
     let is_change = match path.as_str() {
         // Without `--key`, it creates a key to measure with.
         "cluster bench" => !has_value("key"),
-        "cluster salvage" => has_flag("all") || has_value("keys"),
+        "cluster salvage" => has_flag("all") || has_value("keys") || has_flag("repeat_revocations"),
         path => !WITHOUT_CHANGE.contains(&path),
     };
     // These are the two ids of `--plan`.

@@ -49,7 +49,7 @@ const CLUSTER: Sections = &[
     ),
     (
         "Single steps of a recovery; begin with `keystead recover`",
-        &["recover", "repair", "salvage", "confirm-time", "reset-time"],
+        &["recover", "repair", "salvage", "dismiss-revocations", "confirm-time", "reset-time"],
     ),
 ];
 const MORE: &str = "`keystead help --all` lists every command, also those for identity providers, \

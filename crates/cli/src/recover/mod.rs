@@ -8,6 +8,7 @@ pub mod lost_majority;
 pub mod new_incarnation;
 pub mod platform;
 pub mod restore;
+pub mod revocations;
 pub mod salvage;
 pub mod seal_advice;
 pub mod state_choice;
@@ -39,6 +40,7 @@ use prost::Message;
 
 use self::new_incarnation::{NewIncarnation, RootKeyArguments};
 use self::platform::{how_to_choose, how_to_search};
+use self::revocations::{SourceRevocations, source_for_salvage};
 use self::salvage::add_keys;
 use self::survey::{Access, Scope, Surveyed, report};
 
@@ -298,8 +300,11 @@ async fn keep(config: &Config, survey: &Survey, plan: &Plan, salvages: bool) -> 
     for shortfall in plan.shortfalls.iter().filter(|_| salvages) {
         let losses =
             Vec::from_iter(shortfall.keys.iter().filter(|loss| loss.is_added_by_default()));
-        add_keys(&mut client, own, &mut expected, &survey.histories[shortfall.other], &losses)
-            .await?;
+        let other = &survey.histories[shortfall.other];
+        if let Some(source) = source_for_salvage(other).filter(|_| !losses.is_empty()) {
+            SourceRevocations::find(source, own, &[other]).advise(&mut client).await?;
+        }
+        add_keys(&mut client, own, &mut expected, other, &losses).await?;
     }
     let request = ChooseHistoryRequest {
         region: String::new(),

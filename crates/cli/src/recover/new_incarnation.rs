@@ -198,7 +198,8 @@ fn print_notice(config: &Config, survey: &Survey, view: &View) {
             "If the cluster made later changes, they are lost, and so are later revocations: disabled \
              keys, narrowed policies, revoked grants, deleted access keys, removed KMIP \
              certificates, revoked credentials and persons, and removed seals. Repeat them from the \
-             audit trails.",
+             audit trails. If a later backup turns up, `keystead cluster salvage FILE \
+             --repeat-revocations` repeats those of credentials.",
         );
     }
     eprint_line(

@@ -1,6 +1,7 @@
-//! `keystead cluster salvage`: compares the cluster with another of its histories, and adds keys.
+//! `keystead cluster salvage`: compares the cluster with another of its histories, adds keys, and
+//! repeats revocations.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::slice;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -8,9 +9,10 @@ use clap::Args;
 use keystead_admin::AdminSocket;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::SalvageKeyRequest;
+use keystead_config::SYSTEM_CONFIG;
 use keystead_lifecycle::salvage::seal_requests;
 use keystead_recovery::{History, Survey};
-use keystead_state::salvage::Loss;
+use keystead_state::salvage::{Loss, repeating_command};
 use keystead_state::{Revocation, SALVAGE_VERSION, StoredKeys, View};
 use keystead_terminal::output::{self, OutputFormat, escape_controls, print_section};
 use keystead_terminal::prompt::{confirm, eprint_line};
@@ -18,6 +20,7 @@ use keystead_types::{KeyArn, KeyId};
 use serde_json::{Value, json};
 
 use crate::recover::new_incarnation::RootKeyArguments;
+use crate::recover::revocations::{SourceRevocations, lasting_name};
 use crate::recover::state_choice::eprint_lines;
 use crate::recover::survey::{self, Access, Scope, report};
 
@@ -35,6 +38,12 @@ pub struct SalvageArguments {
     /// Add this key or its missing material, even if it was deleted on purpose; may be repeated.
     #[arg(long = "key", alias = "key-id", value_name = "KEY", value_parser = parse_key_id)]
     keys: Vec<KeyId>,
+    /// End the credentials, users and persons that the source has revoked; --all does not imply this.
+    #[arg(long)]
+    repeat_revocations: bool,
+    /// Show the plan, and change nothing.
+    #[arg(long, conflicts_with = "yes")]
+    plan: bool,
     /// Do not compare the members, the archive and the scheduled backups, which may take long.
     #[arg(long)]
     source_only: bool,
@@ -67,7 +76,8 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let losses = losses_by_history.concat();
     let chosen = choose(&arguments, &losses)?;
     let revocations = others.iter().flat_map(|other| ours.revocations_in(other.view()));
-    print_comparison(&arguments, &losses, &Vec::from_iter(revocations))?;
+    let repeatable = SourceRevocations::find(lasting_name(&arguments.source), own, &others);
+    print_comparison(&arguments, &losses, &Vec::from_iter(revocations), &repeatable)?;
     for key in others.iter().flat_map(|other| ours.deletions_cancelled_in(other.view())) {
         eprint_line(&format!(
             "warning: key {key} is pending deletion here, but not in the source."
@@ -77,31 +87,81 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
         warn_of_stored_keys(ours, other.view());
     }
     mention_other_sources(&survey, position);
+    let repeats = arguments.repeat_revocations && repeatable.count() > 0;
+    if repeats {
+        repeatable.explain_plan();
+    }
+    if arguments.plan {
+        eprint_line("Nothing was changed.");
+        mention_left_revocations(&arguments, &repeatable);
+        return Ok(());
+    }
+    ensure!(
+        chosen.is_empty() || ours.cluster_version() >= SALVAGE_VERSION,
+        "this needs cluster version {SALVAGE_VERSION}: upgrade all members first"
+    );
+    let mut questions = Vec::new();
+    if !chosen.is_empty() {
+        questions.push(format!("Add {} of these to the cluster?", chosen.len()));
+    }
+    if repeats {
+        let count = repeatable.count();
+        questions.push(format!("Repeat {count} revocations? Ended credentials never work again."));
+    }
+    if !questions.is_empty() {
+        confirm(arguments.yes, &questions.join(" "))?;
+    }
     if chosen.is_empty() {
         let hint = match losses.iter().any(|loss| loss.obstacle.is_none()) {
             true => " Choose keys with --all or --key.",
             false => "",
         };
         eprint_line(&format!("Nothing was added.{hint}"));
-        return Ok(());
+    } else {
+        // The advice comes first, so that an interruption cannot lose it.
+        repeatable.advise(&mut client).await?;
+        let mut expected = ours.stored_keys().clone();
+        for (other, losses) in others.iter().zip(&losses_by_history) {
+            let chosen = Vec::from_iter(losses.iter().filter(|loss| is_chosen(&arguments, loss)));
+            add_keys(&mut client, own, &mut expected, other, &chosen).await?;
+        }
+        let complete = chosen.iter().filter(|loss| loss.conflicting_stored_keys.is_empty()).count();
+        let (added, left) = (chosen.len(), losses.len() - complete);
+        eprint_line(&format!("Added: {added}. Still missing: {left}."));
+        eprint_line(
+            "Keys arrive disabled, unpublished and without grants. Repeat the revocations of keys, \
+             grants and policies yourself.",
+        );
     }
-    ensure!(
-        ours.cluster_version() >= SALVAGE_VERSION,
-        "this needs cluster version {SALVAGE_VERSION}: upgrade all members first"
-    );
-    confirm(arguments.yes, &format!("Add {} of these to the cluster?", chosen.len()))?;
-    let mut expected = ours.stored_keys().clone();
-    for (other, losses) in others.iter().zip(&losses_by_history) {
-        let chosen = Vec::from_iter(losses.iter().filter(|loss| is_chosen(&arguments, loss)));
-        add_keys(&mut client, own, &mut expected, other, &chosen).await?;
+    mention_left_revocations(&arguments, &repeatable);
+    if arguments.repeat_revocations {
+        repeatable.repeat(&mut client).await?;
     }
-    let complete = chosen.iter().filter(|loss| loss.conflicting_stored_keys.is_empty()).count();
-    let (added, left) = (chosen.len(), losses.len() - complete);
-    eprint_line(&format!("Added: {added}. Still missing: {left}."));
-    eprint_line(
-        "Keys arrive disabled, unpublished and without grants. Repeat the revocations yourself.",
-    );
     Ok(())
+}
+
+fn mention_left_revocations(arguments: &SalvageArguments, repeatable: &SourceRevocations<'_>) {
+    if arguments.repeat_revocations || repeatable.count() == 0 {
+        return;
+    }
+    let RootKeyArguments { config, secrets } = &arguments.root_key_args;
+    let mut options = Vec::new();
+    if config.path() != Path::new(SYSTEM_CONFIG) {
+        options.extend(["--config".to_owned(), lasting_name(config.path())]);
+    }
+    for file in secrets.files() {
+        options.extend(["--secret-file".to_owned(), lasting_name(file)]);
+    }
+    if arguments.source_only {
+        options.push("--source-only".to_owned());
+    }
+    eprint_line(&format!(
+        "warning: what the source has revoked may still work here. Revocations of credentials left: \
+         {}. This command shows a plan, and repeats them:",
+        repeatable.count()
+    ));
+    let command = repeating_command(repeatable.source(), &options);
+    eprint_line(&format!("  {}", escape_controls(&command)));
 }
 
 /// Returns the losses of each history. Its stored keys may conflict with those that an earlier one adds.
@@ -210,6 +270,7 @@ fn print_comparison(
     arguments: &SalvageArguments,
     losses: &[Loss],
     revocations: &[Revocation],
+    repeatable: &SourceRevocations<'_>,
 ) -> Result<()> {
     let loss_row = |loss: &Loss| {
         let deleted = "it may have been deleted on purpose, so only --key adds it";
@@ -232,12 +293,15 @@ fn print_comparison(
     let losses: Vec<Value> = losses.iter().map(loss_row).collect();
     let revocations: Vec<Value> = revocations.iter().map(revocation_row).collect();
     if arguments.output == OutputFormat::Json {
-        return output::print_object(
-            true,
-            &json!({ "Missing": losses, "Revocations": revocations }),
-        );
+        let mut object = json!({ "Missing": losses, "Revocations": revocations });
+        object["RevocationPlan"] = repeatable.plan_as_json();
+        return output::print_object(true, &object);
     }
     let columns = ["KeyId", "Account", "Missing", "Materials", "StoredKeys", "Chosen", "Note"];
     print_section("Missing in the cluster", &columns, &losses)?;
-    print_section("Perhaps revoked in the source", &["Kind", "InSource", "Name"], &revocations)
+    print_section("Perhaps revoked in the source", &["Kind", "InSource", "Name"], &revocations)?;
+    if arguments.repeat_revocations {
+        repeatable.print_plan()?;
+    }
+    Ok(())
 }

@@ -7,11 +7,12 @@ use keystead_config::Config;
 use keystead_install::packaged_service::is_run_by_install;
 use keystead_recovery::{Action, Plan, Problem, Shortfall, SourceKind, Survey};
 use keystead_state::RecordId;
-use keystead_state::salvage::Loss;
+use keystead_state::salvage::{Loss, repeating_command};
 use keystead_types::KeyState;
 
 use super::chart_steps::ChartAdvice;
 use crate::recover::platform::{Chart, Step, how_to_choose, machine};
+use crate::recover::revocations::source_for_salvage;
 use crate::recover::survey::report;
 
 pub struct Advice<'a> {
@@ -210,6 +211,7 @@ impl Advice<'_> {
 
     fn key_steps(&self, survey: &Survey, plan: &Plan) -> Vec<Step> {
         let mut revocations = Vec::new();
+        let mut repeating_commands = Vec::new();
         let mut left_out = Vec::new();
         let mut created = Vec::new();
         for shortfall in &plan.shortfalls {
@@ -228,6 +230,16 @@ impl Advice<'_> {
                 }
                 _ => source.to_string(),
             };
+            let other = &survey.histories[shortfall.other];
+            let repetition = survey.histories[plan.history].view().plan_repetition(other.view());
+            if !repetition.repetitions.is_empty() {
+                repeating_commands.push(match source_for_salvage(other) {
+                    Some(name) => repeating_command(&name, &[]),
+                    None => {
+                        format!("{}, where SOURCE is {source}", repeating_command("SOURCE", &[]))
+                    }
+                });
+            }
             for loss in &shortfall.keys {
                 if !self.salvages
                     || !loss.is_added_by_default()
@@ -242,6 +254,11 @@ impl Advice<'_> {
                 "Repeat those of these revocations that were meant for real. Leave out what was only \
                  tried on a clone, above all a deletion, and what this history has changed itself:",
                 revocations,
+            ),
+            (
+                "For the revoked credentials among them, run this on a member that serves. It shows \
+                 its plan first:",
+                repeating_commands,
             ),
             (
                 "Check the policies of the added keys, and run `keystead key enable` for those in use:",

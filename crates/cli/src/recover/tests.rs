@@ -199,6 +199,23 @@ fn a_key_that_is_not_added_is_listed_with_its_source_and_its_alias() {
 }
 
 #[test]
+fn a_revoked_credential_gets_the_command_that_repeats_it() {
+    let recovery = Recovery::lacking([
+        Operation::RaiseVersion(proto::RaiseVersion { version: CLUSTER_VERSION }),
+        Operation::RevokeCredentials(proto::RevokeCredentials {
+            account: Some(ACCOUNT),
+            target: Some(proto::revoke_credentials::Target::CredentialId("AK1".into())),
+            ..Default::default()
+        }),
+    ]);
+    let source = std::path::absolute("theirs").unwrap();
+    assert_eq!(
+        items(&recovery.left_to_do(), "revoked credentials"),
+        [format!("keystead cluster salvage {} --repeat-revocations", source.display())]
+    );
+}
+
+#[test]
 fn a_revoked_key_is_listed_once_and_hides_no_mount_of_the_same_name() {
     let mount =
         proto::MountRecord { account: ACCOUNT, name: COMMON_KEY.into(), ..Default::default() };

@@ -105,6 +105,14 @@ impl RecoverySource {
         Ok(Self { is_restored: true, ..Self::from_member(view, about.term, keyring) })
     }
 
+    /// Opens a backup that has the root key of this state, without a seal.
+    pub fn open_later_backup<R: Read>(
+        &self,
+        backup: Backup<BufReader<R>>,
+    ) -> Result<View, RecoveryError> {
+        Ok(Self::from_backup_with(backup, &self.keyring)?.view)
+    }
+
     pub fn from_archive(
         mut view: View,
         term: u64,

@@ -24,6 +24,7 @@ mod origins;
 mod policies;
 mod regions;
 mod renewal;
+mod repeated_revocations;
 mod request_results;
 mod revocations;
 mod root_of_trust;
@@ -201,6 +202,8 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::AcceptSettings(_) => setup::accept_settings(next),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),
+        Operation::RepeatRevocations(op) => repeated_revocations::repeat(next, op),
+        Operation::ChangeRevocationAdvice(op) => repeated_revocations::change_advice(next, op),
         Operation::SetStrictArchive(op) => archive::set_strict(next, op),
         Operation::ConfirmArchived(op) => archive::confirm(next, op),
         Operation::SetOperatorExcluded(op) => operators::set_excluded(next, op),

@@ -29,14 +29,14 @@ impl Comparison<'_> {
 
 impl View {
     /// Whether a revocation of another history ends more than the revocations of this state.
-    fn lacks_revocation(&self, theirs: &RevocationRecord) -> bool {
+    pub(crate) fn lacks_revocation(&self, theirs: &RevocationRecord) -> bool {
         let RevocationRecord {
             subject,
             revoked_ms,
             with_descendants,
-            // The caller decides what these mean.
+            is_of_removed,
+            // The caller decides what this means.
             is_readmitted: _,
-            is_of_removed: _,
             // These say the same as `revoked_ms`.
             index: _,
             sessions_valid_after_ms: _,
@@ -51,6 +51,8 @@ impl View {
             match subject.kind() {
                 LinkKind::User | LinkKind::UserName => is_as_late,
                 LinkKind::Person => is_as_late || !ours.is_readmitted,
+                // The end of an enrolment leaves a user's certificate with the same fingerprint.
+                LinkKind::Credential if ours.is_of_removed && !is_of_removed => false,
                 LinkKind::Credential | LinkKind::PublicKey => {
                     ours.with_descendants || !with_descendants
                 }

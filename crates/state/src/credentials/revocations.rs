@@ -62,7 +62,7 @@ impl View {
                 }))
     }
 
-    pub(super) fn is_record_revoked(&self, record: &CertificateRecord) -> bool {
+    pub(crate) fn is_record_revoked(&self, record: &CertificateRecord) -> bool {
         let user = (record.owner.as_str(), record.user_name.as_str());
         self.is_revoked(LinkKind::Credential, record.account, &record.fingerprint)
             || self.is_revoked(LinkKind::PublicKey, record.account, &record.public_key)

@@ -18,7 +18,7 @@ use crate::usage::UsageCounts;
 use crate::{CREDENTIALS_VERSION, proto, rows};
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-pub(super) const KINDS: [RecordKind; 45] = [
+pub(super) const KINDS: [RecordKind; 46] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -600,5 +600,15 @@ pub(super) const KINDS: [RecordKind; 45] = [
             to_rows(all, |it| rows::removed_kmip_clients(it.account), Message::encode_to_vec)
         },
         load: Some(|into, _, value| decode(value).map(|it| into.put_removed_kmip_clients(it))),
+    },
+    RecordKind {
+        tag: rows::REVOCATION_ADVICE,
+        name: "advice to repeat revocations",
+        subject: Subject::Bookkeeping,
+        rows: |view| {
+            let record = view.revocation_advice.as_deref();
+            to_rows(record, |_| vec![rows::REVOCATION_ADVICE], Message::encode_to_vec)
+        },
+        load: Some(|into, _, value| decode(value).map(|it| into.put_revocation_advice(it))),
     },
 ];

@@ -8,6 +8,7 @@ mod keys;
 mod lineage;
 mod operators;
 mod regions;
+mod salvage;
 mod setup;
 mod stored_keys;
 mod strict_archive;

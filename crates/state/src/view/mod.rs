@@ -34,7 +34,9 @@ use crate::model::{
     StoredCa, WrappedRootKey,
 };
 use crate::operators::Operators;
-use crate::proto::{KmipClientRecord, MountRecord, RemovedKmipClientsRecord, SetupRecord};
+use crate::proto::{
+    KmipClientRecord, MountRecord, RemovedKmipClientsRecord, RevocationAdviceRecord, SetupRecord,
+};
 use crate::request_results::ResultChunk;
 use crate::stored_keys::StoredKeys;
 use crate::strict_archive::StrictArchive;
@@ -76,6 +78,7 @@ pub struct View {
     pub(crate) audit: Audit,
     pub(crate) strict_archive: StrictArchive,
     pub(crate) setup: Option<Arc<SetupRecord>>,
+    pub(crate) revocation_advice: Option<Arc<RevocationAdviceRecord>>,
     pub(crate) lineage: Lineage,
     pub(crate) last_tenure_hash: RowHash,
     pub(crate) operators: Operators,

@@ -27,6 +27,7 @@ mod quotas;
 mod region_versions;
 mod regions;
 mod regions_random;
+mod repeated_revocations;
 mod replicas;
 mod retries;
 mod revocations;

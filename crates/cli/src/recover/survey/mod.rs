@@ -28,7 +28,7 @@ use keystead_types::{Region, UnixMillis};
 use crate::recover::archive::{is_place, parse_place};
 use members::Members;
 pub use members::is_listening;
-pub use nodes::{Access, is_running};
+pub use nodes::{Access, download_backup, is_running};
 use root_keys::KnownRootKeys;
 
 /// What a command wants of the survey.

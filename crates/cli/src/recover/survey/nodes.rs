@@ -204,6 +204,10 @@ fn problem_of(error: &RecoveryError) -> Problem {
 
 async fn fetch_backup(data_dir: &Path) -> Result<Vec<u8>> {
     let mut client = AdminClient::connect_local(&data_dir.join(AdminSocket::FILE_NAME)).await?;
+    download_backup(&mut client).await
+}
+
+pub async fn download_backup(client: &mut AdminClient) -> Result<Vec<u8>> {
     let request = CreateBackupRequest::default();
     let mut parts = client.root_of_trust().create_backup(request).await.into_message()?;
     let mut bytes = Vec::new();

@@ -8,6 +8,7 @@ mod disaster;
 mod expiry;
 mod healing;
 mod renewal;
+mod salvage;
 mod service;
 mod setup;
 mod space;
@@ -35,6 +36,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(service::find(facts));
     found.extend(expiry::find(facts));
     found.extend(disaster::find(facts));
+    found.extend(salvage::find(facts));
 
     // Members that heal, and disks that hang.
     found.extend(healing::disk_hangs(facts));
