@@ -154,7 +154,7 @@ def test_an_approved_token_unseals_a_member(team):
 
 
 def test_a_revocation_needs_no_approval(team):
-    assert "has taken effect" in team.alice.done("credentials", "revoke", "ab" * 32, "--yes")
+    assert "is stored" in team.alice.done("credentials", "revoke", "ab" * 32, "--yes")
 
 
 def test_what_cannot_work_creates_no_request(team):

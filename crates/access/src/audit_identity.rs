@@ -1,17 +1,20 @@
 //! Describes the caller of a request in its audit event.
 
+use std::sync::Arc;
+
 use keystead_audit::identity::UserIdentity;
 use keystead_audit::{AsText, Event};
 use keystead_net::client_certificate::CertIdentity;
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
 use keystead_state::{TRAILS_VERSION, View};
-use keystead_types::{AccessKeyId, AccountId, OidcProviderArn};
+use keystead_types::{AccessKeyId, AccountId};
 
 use crate::caller::Caller;
 use crate::context::RequestContext;
 use crate::credentials::Credentials;
 use crate::sessions::{self, Session};
+use crate::web_identity::WebIdentity;
 
 pub fn set_caller(event: &mut Event, caller: &Caller, view: &View) {
     let Caller { principal, access_key_id, session, session_context, certificate } = caller;
@@ -24,6 +27,7 @@ pub fn set_caller(event: &mut Event, caller: &Caller, view: &View) {
         access_key_id: access_key_id.clone().map(AsText),
         user_name: principal.user_name().map(str::to_owned),
         session_context: session_context.clone(),
+        keystead_person: session_context.as_ref().and_then(|context| context.person.clone()),
         ..UserIdentity::of_type(principal.audit_identity_type())
     };
     event.recipient_account_id = Some(AsText(principal.account()));
@@ -115,17 +119,15 @@ fn certified_account(identity: &CertIdentity, region: &RegionServer) -> Option<A
 }
 
 /// Describes a caller that an OIDC provider authenticated.
-pub fn set_web_identity(
-    event: &mut Event,
-    provider: &OidcProviderArn,
-    audience: &str,
-    subject: &str,
-) {
+pub fn set_web_identity(event: &mut Event, identity: &WebIdentity<'_>) {
+    let provider = identity.provider.arn();
+    let WebIdentity { audience, claims, .. } = identity;
+    event.recipient_account_id = Some(AsText(provider.account));
     event.user_identity = UserIdentity {
-        principal_id: Some(format!("{provider}:{audience}:{subject}")),
-        user_name: Some(subject.to_owned()),
-        identity_provider: Some(AsText(provider.clone())),
+        principal_id: Some(format!("{provider}:{audience}:{}", claims.subject)),
+        user_name: Some(claims.subject.clone()),
+        identity_provider: Some(AsText(provider)),
+        keystead_person: Some(Arc::new(identity.person())),
         ..UserIdentity::of_type("WebIdentityUser")
     };
-    event.recipient_account_id = Some(AsText(provider.account));
 }

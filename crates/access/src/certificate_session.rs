@@ -152,6 +152,7 @@ fn new_session(
         via_service: None,
         kind: SessionKind::Plain,
         subject: String::new(),
+        person_name: String::new(),
         claims: None,
         inline_policy: String::new(),
         managed_policies: Vec::new(),

@@ -302,12 +302,7 @@ pub fn record_identity_use(
     let service = || -> Arc<str> { if service == &**KMS { KMS.clone() } else { service.into() } };
     let used_at = request.arrived_at;
     let record = |id: Arc<str>| {
-        region.identity_uses.record(IdentityUse {
-            id,
-            used_at,
-            service: service(),
-            certificate: None,
-        });
+        region.identity_uses.record(IdentityUse::new(id, used_at, service()));
     };
     if let Principal::Session { id, .. } = principal {
         record(id.clone());

@@ -196,6 +196,7 @@ impl<'a> SessionBuilder<'a> {
             source_identity: String::new(),
             oidc_provider: None,
             subject: String::new(),
+            person_name: String::new(),
             claims: None,
             inline_policy: String::new(),
             managed_policies: Vec::new(),

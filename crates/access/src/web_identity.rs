@@ -8,8 +8,9 @@ use keystead_api::{query as wire, sts};
 use keystead_oidc::{AwsClaims, Claims, TokenError, UnverifiedToken};
 use keystead_policy::{Action, Caller, Context, Verdict, action, condition};
 use keystead_region::region::RegionServer;
-use keystead_state::{IAM_CONDITIONS_VERSION, OidcProvider, Role, View};
-use keystead_types::{AccountId, IamArn, Issuer, Principal, SessionName};
+use keystead_state::proto::PersonRecord;
+use keystead_state::{IAM_CONDITIONS_VERSION, OidcProvider, PEOPLE_VERSION, Role, View};
+use keystead_types::{AccountId, IamArn, Issuer, Person, Principal, SessionName};
 
 use crate::authorisation_query::Requester;
 use crate::conditions::{ConditionInputs, RequestSource};
@@ -45,7 +46,9 @@ impl WebIdentityContext<'_> {
             policy: None,
             policy_arns: &[],
         };
-        identity.assume_role(&self, request, |_| {}).map(|(session, _)| session)
+        let (session, principal) = identity.assume_role(&self, request, |_| {})?;
+        identity.record_sign_in(&self, &principal);
+        Ok(session)
     }
 }
 
@@ -132,8 +135,28 @@ impl<'a> WebIdentity<'a> {
     }
 
     /// Returns the issuer and the subject, which together identify the person.
-    pub fn person(&self) -> (&str, &str) {
+    pub fn issuer_and_subject(&self) -> (&str, &str) {
         (self.provider.issuer.as_str(), &self.claims.subject)
+    }
+
+    pub fn person(&self) -> Person {
+        Person {
+            issuer: self.provider.issuer.url(),
+            subject: self.claims.subject.clone(),
+            name: self.claims.verified_name().unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// Notes that the person has got a session of this role. The next report of last uses stores it.
+    pub fn record_sign_in(&self, context: &WebIdentityContext<'_>, session: &Principal) {
+        let sign_in = PersonRecord::of_sign_in(
+            self.provider.account,
+            &self.provider.issuer,
+            &self.claims.subject,
+            self.claims.verified_name().unwrap_or_default(),
+            session.role_id().unwrap_or_default(),
+        );
+        context.region.record_sign_in(context.view, sign_in, context.request.arrived_at);
     }
 
     /// Returns a session name for the token's subject.
@@ -314,8 +337,11 @@ fn build_session(
     }
     let claims =
         SessionClaims::new(identity.audience.clone(), identity.claims.authentication_methods());
+    let has_names = context.view.cluster_version() >= PEOPLE_VERSION;
+    let person_name = identity.claims.verified_name().filter(|_| has_names);
     Ok(Session {
-        // Members of earlier releases would reject the token.
+        // Members of earlier releases would reject a token with these two.
+        person_name: person_name.unwrap_or_default().to_owned(),
         claims: Some(claims).filter(|_| context.view.cluster_version() >= IAM_CONDITIONS_VERSION),
         oidc_provider: Some(SessionOidcProvider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),

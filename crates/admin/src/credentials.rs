@@ -2,7 +2,6 @@
 
 use keystead_admin_api::proto::{ReviewRequest, ReviewResponse};
 use keystead_audit::Operator;
-use keystead_region::use_source::UseGaps;
 use keystead_server::credentials;
 use tokio::task::block_in_place;
 use tonic::{Request, Response, Status};
@@ -32,9 +31,9 @@ impl AdminService {
             Operator::Local { .. } => None,
         };
         // This may propose a command, which must not carry the record of the call.
-        let gaps = match self.region(&input.region) {
-            Ok(region) if asked.needs_other_members() => region.learn_certificates().await,
-            _ => UseGaps::default(),
+        let evidence = match self.served_region(&input.region) {
+            Ok(served) => served.gather_evidence(&asked, input.account.parse().ok(), true).await,
+            Err(_) => credentials::Evidence::default(),
         };
         let work = async {
             let account = (!input.account.is_empty()).then(|| parse_account_id(&input.account));
@@ -42,7 +41,7 @@ impl AdminService {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             let answer = block_in_place(|| {
                 credentials::Call::of_operator((&region, &view), account, own_id)
-                    .answer(&asked, &gaps)
+                    .answer(&asked, &evidence)
             });
             let answer =
                 answer.map_err(|error| failed_precondition(error.message_or_fallback()))?;

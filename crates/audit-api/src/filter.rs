@@ -5,6 +5,8 @@ use keystead_crypto::fips::Service;
 use keystead_types::IpNetwork;
 use serde::{Deserialize, Serialize};
 
+use crate::person::SelectedPeople;
+
 /// A record matches if it fits every field that is set.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -12,7 +14,11 @@ pub struct Filter {
     pub account: Option<String>,
     /// The id or ARN of a key, or an alias.
     pub key: Option<String>,
+    /// If it is the name of a known person, it finds that person, and no session that only has the name.
     pub principal: Option<String>,
+    /// The text of a `PersonChoice`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
     /// Any of these.
     pub operations: Vec<String>,
     /// `Success`, `Error` or an error code.
@@ -63,11 +69,18 @@ impl Filter {
 
     /// Returns whether a node of release 0.5.0 would miss records.
     pub fn needs_third_version(&self) -> bool {
-        self.conditions(Vec::new()).iter().flatten().any(Term::is_of_credentials)
+        self.conditions(Vec::new(), &SelectedPeople::default())
+            .iter()
+            .flatten()
+            .any(Term::is_of_credentials)
     }
 
     /// If `key` is an alias, it also stands for `alias_targets`: the ids of the keys that it names.
-    pub fn conditions(&self, alias_targets: Vec<String>) -> Vec<Vec<Term>> {
+    pub fn conditions(
+        &self,
+        alias_targets: Vec<String>,
+        people: &SelectedPeople,
+    ) -> Vec<Vec<Term>> {
         let terms = |field, values: &[String]| {
             Vec::from_iter(values.iter().map(|v| Term(field, v.clone())))
         };
@@ -87,7 +100,8 @@ impl Filter {
                 .map(|field| terms(field, &access_keys))
                 .concat(),
             terms(Field::SourceAddress, self.source_address.as_slice()),
-            terms(Field::Principal, self.principal.as_slice()),
+            people.principal_terms(self),
+            terms(Field::Person, people.of_person.as_slice()),
             terms(Field::EventName, &self.operations),
             terms(Field::Result, self.result.as_slice()),
             terms(Field::Account, self.account.as_slice()),

@@ -4,14 +4,16 @@
 
 mod filter;
 mod messages;
+mod person;
 mod usage;
 
 pub use filter::Filter;
 pub use keystead_audit_store::Caller;
 pub use messages::{
-    Followed, HandOverStep, HandedOver, ListedGap, NEEDS_THIRD_VERSION, Request, SEARCH_OPERATION,
-    SECOND_VERSION, Search, Searched, Status, THIRD_VERSION, Wanted,
+    FOURTH_VERSION, Followed, HandOverStep, HandedOver, ListedGap, NEEDS_THIRD_VERSION, Request,
+    SEARCH_OPERATION, SECOND_VERSION, Search, Searched, Status, THIRD_VERSION, Wanted,
 };
+pub use person::SelectedPeople;
 pub use usage::{Counted, Usage};
 
 /// What stands before the operation in the header `x-amz-target` of CloudTrail's API.

@@ -15,6 +15,8 @@ pub const SEARCH_OPERATION: &str = "KeysteadSearchEvents";
 pub const SECOND_VERSION: u32 = 2;
 /// A node of this version also finds certificates, unique ids, and access keys by their resource type.
 pub const THIRD_VERSION: u32 = 3;
+/// A node of this version also finds people.
+pub const FOURTH_VERSION: u32 = 4;
 pub const NEEDS_THIRD_VERSION: &str = "members of release 0.5.0 and earlier cannot search for certificates, \
     unique ids or the resource type of access keys; upgrade all members";
 
@@ -106,6 +108,8 @@ pub struct Search {
     pub wanted: Wanted,
     /// Whether counts may name key material. Release 0.4.0 would keep only one such count of a caller.
     pub by_material: bool,
+    /// Whether counts may name people. Release 0.6.0 would keep only one such count of a caller.
+    pub by_person: bool,
     pub version: u32,
 }
 
@@ -129,6 +133,9 @@ pub struct Searched {
     pub failures: Vec<String>,
     /// If this is set, the page has only gaps.
     pub counted: Option<Counted>,
+    /// Says whom a name in the filter has selected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selection: Option<String>,
     pub version: u32,
 }
 

@@ -48,13 +48,11 @@ impl Usage {
         }
     }
 
-    /// Adds up the counts that differ only in their key material.
-    pub fn forget_material(&mut self) {
-        for (caller, count) in std::mem::take(&mut self.callers) {
-            self.callers
-                .entry(Caller { material: String::new(), ..caller })
-                .or_default()
-                .add(count);
+    /// Removes a detail from each caller, and adds up the counts that differed only in it.
+    pub fn forget(&mut self, remove_detail: impl Fn(&mut Caller)) {
+        for (mut caller, count) in std::mem::take(&mut self.callers) {
+            remove_detail(&mut caller);
+            self.callers.entry(caller).or_default().add(count);
         }
     }
 

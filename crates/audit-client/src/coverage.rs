@@ -10,6 +10,8 @@ pub struct Coverage {
     gaps: Vec<Gap>,
     /// The reasons that have no period, such as a member that is down.
     failures: BTreeSet<String>,
+    /// Sentences that say whom a name in the question has selected.
+    pub selections: BTreeSet<String>,
     /// Whether the question named a start. Without one, it is about what the trail keeps.
     pub(crate) has_start: bool,
 }
@@ -28,6 +30,7 @@ impl Coverage {
     pub fn add(&mut self, other: Self) {
         self.add_gaps(other.gaps);
         self.failures.extend(other.failures);
+        self.selections.extend(other.selections);
     }
 
     /// Whether nothing at all is missing. Only then may an answer say that something did not happen.

@@ -6,41 +6,53 @@ use serde_json::Value;
 /// A spreadsheet takes a cell that begins with one of these for a formula.
 const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
 
-pub const HEADER: &str = "eventTime,eventName,result,principal,invokedBy,accessKeyId,sourceIPAddress,\
-                              recipientAccountId,resources,eventID,encryptionContext";
+const FIRST_COLUMNS: &str = "eventTime,eventName,result,principal,invokedBy,accessKeyId,\
+                             sourceIPAddress,recipientAccountId,resources,eventID";
 
-/// Returns [`HEADER`] without its last column.
-pub fn header_without_context() -> &'static str {
-    HEADER.trim_end_matches(",encryptionContext")
+/// Which of the last columns an export of records has.
+#[derive(Clone, Copy)]
+pub struct Columns {
+    pub has_context: bool,
+    pub has_person: bool,
 }
 
-/// Returns a line of [`HEADER`].
-pub fn line(line: &str) -> String {
-    format!("{},{}", line_without_context(line), cell(&encryption_context(line)))
-}
+impl Columns {
+    pub fn header(self) -> String {
+        let context = if self.has_context { ",encryptionContext" } else { "" };
+        let person = if self.has_person { ",person" } else { "" };
+        [FIRST_COLUMNS, context, person].concat()
+    }
 
-/// Returns a line of [`header_without_context`].
-pub fn line_without_context(line: &str) -> String {
-    let record = Record::parse(line.as_bytes()).unwrap_or_default();
-    let resources = record.resources().map(|(_, name)| name).collect::<Vec<_>>().join(" ");
-    let fields: [&str; 10] = [
-        &record.event_time,
-        &record.event_name,
-        if record.error_code.is_empty() { "Success" } else { &record.error_code },
-        record.principal(),
-        &record.user_identity.invoked_by,
-        &record.user_identity.access_key_id,
-        &record.source_ip_address,
-        &record.recipient_account_id,
-        &resources,
-        &record.event_id,
-    ];
-    fields.map(cell).join(",")
-}
+    /// Returns the line for a record.
+    pub fn line(self, json: &str) -> String {
+        let record = Record::parse(json.as_bytes()).unwrap_or_default();
+        let resources = record.resources().map(|(_, name)| name).collect::<Vec<_>>().join(" ");
+        let fields: [&str; 10] = [
+            &record.event_time,
+            &record.event_name,
+            if record.error_code.is_empty() { "Success" } else { &record.error_code },
+            record.principal(),
+            &record.user_identity.invoked_by,
+            &record.user_identity.access_key_id,
+            &record.source_ip_address,
+            &record.recipient_account_id,
+            &resources,
+            &record.event_id,
+        ];
+        let mut cells = Vec::from(fields.map(cell));
+        if self.has_context {
+            cells.push(cell(&encryption_context(json)));
+        }
+        if self.has_person {
+            cells.push(cell(&record.person().map(|one| one.to_string()).unwrap_or_default()));
+        }
+        cells.join(",")
+    }
 
-/// Returns a line that has a text in its first cell, and no record.
-pub fn note(text: &str) -> String {
-    cell(text) + &String::from_iter(HEADER.matches(','))
+    /// Returns a line that has a text in its first cell, and no record.
+    pub fn note(self, text: &str) -> String {
+        cell(text) + &String::from_iter(self.header().matches(','))
+    }
 }
 
 /// Returns the context as JSON. ReEncrypt has two, which keep the names of their parameters.

@@ -2,7 +2,8 @@
 
 use anyhow::{Result, ensure};
 use keystead_audit_api::{
-    Filter, NEEDS_THIRD_VERSION, Request, SECOND_VERSION, Search, Searched, THIRD_VERSION, Wanted,
+    FOURTH_VERSION, Filter, NEEDS_THIRD_VERSION, Request, SECOND_VERSION, Search, Searched,
+    THIRD_VERSION, Wanted,
 };
 use keystead_types::RequestId;
 
@@ -29,6 +30,11 @@ pub async fn next_page(
         searched.version >= SECOND_VERSION || !search.filter.needs_second_version(),
         "this needs a node of version 0.4.0 or later"
     );
+    ensure!(
+        searched.version >= FOURTH_VERSION || search.filter.person.is_none(),
+        "a search for a person needs a node of version 0.7.0 or later"
+    );
+    coverage.selections.extend(searched.selection.take());
     if searched.version < THIRD_VERSION && search.filter.needs_third_version() {
         coverage.add_failure(NEEDS_THIRD_VERSION.to_owned());
     }

@@ -16,6 +16,8 @@ const MAX_CALLS_OF_PARTIAL_DAY: u64 = 2000;
 pub struct UsageQuery {
     /// An id, an ARN or an alias.
     pub key: String,
+    /// Only the calls of this person. Counts may lack people, so records are read.
+    pub person: Option<String>,
     pub since: Option<u64>,
     pub until: Option<u64>,
     pub ignores_counts: bool,
@@ -28,6 +30,7 @@ impl UsageQuery {
     pub fn quick(key: &str) -> Self {
         Self {
             key: key.to_owned(),
+            person: None,
             since: None,
             until: None,
             ignores_counts: false,
@@ -48,12 +51,15 @@ pub struct KeyUsage {
 
 pub async fn key_usage(trail: &mut impl Transport, query: &UsageQuery) -> Result<KeyUsage> {
     let operations = CryptographicOperation::ALL.iter().map(ToString::to_string).collect();
-    let filter = Filter { key: Some(query.key.clone()), operations, ..Filter::default() };
+    let person = query.person.clone();
+    let filter = Filter { key: Some(query.key.clone()), person, operations, ..Filter::default() };
     let all =
         Search { filter, since: query.since, until: query.until, limit: 1, ..Search::default() };
-    let (mut counts, mut coverage) =
-        (Search { wanted: Wanted::Counts, by_material: true, ..all.clone() }, Coverage::default());
-    let counted = match query.ignores_counts {
+    let (mut counts, mut coverage) = (
+        Search { wanted: Wanted::Counts, by_material: true, by_person: true, ..all.clone() },
+        Coverage::default(),
+    );
+    let counted = match query.ignores_counts || query.person.is_some() {
         true => None,
         false => next_page(trail, &mut counts, &mut coverage).await?.counted,
     };

@@ -26,7 +26,7 @@ const BLOCK_ENTRY_BYTES: u64 = 32;
 const MAX_HEADER_BYTES: u64 = 4096;
 
 /// Which terms an index has. Release 0.3.0 reads only the first format.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum IndexFormat {
     #[default]
     First = 1,
@@ -34,6 +34,8 @@ pub(crate) enum IndexFormat {
     Second = 2,
     /// Also has those of `Record::visit_credential_terms`. Release 0.5.0 does not read it.
     Third = 3,
+    /// Also has those of `Record::visit_person_terms`. Release 0.6.0 does not read it.
+    Fourth = 4,
 }
 
 /// The first line of an index.
@@ -82,13 +84,16 @@ impl IndexBuilder {
                 && parts.recurring.iter().all(|part| known.contains(part))
             {
                 parts.visit_own_terms(|field, value| hashes.push(term_hash(field, value)));
-                if self.format == IndexFormat::Third {
+                if self.format >= IndexFormat::Third {
                     parts.visit_own_credential_terms(|field, id| hashes.push(term_hash(field, id)));
                 }
             } else if let Some(record) = Record::parse(line) {
                 known.extend(parts.iter().flat_map(|parts| parts.recurring));
                 record.visit_terms(|field, value| hashes.push(term_hash(field, value)));
-                if self.format == IndexFormat::Third {
+                if self.format >= IndexFormat::Fourth {
+                    record.visit_person_terms(|field, id| hashes.push(term_hash(field, id)));
+                }
+                if self.format >= IndexFormat::Third {
                     record.visit_credential_terms(|field, id| hashes.push(term_hash(field, id)));
                 }
                 if self.format != IndexFormat::First {
@@ -134,7 +139,10 @@ impl IndexBuilder {
 /// Hashes a term with FNV-1a and the finaliser of SplitMix64. An ARN and the name at its end have
 /// the same hash, so that they take the room of one term.
 fn term_hash(field: Field, value: &str) -> u64 {
-    let field = if field == Field::Username { Field::Principal } else { field };
+    let field = match field {
+        Field::Username | Field::AssignedName => Field::Principal,
+        other => other,
+    };
     let bytes = std::iter::once(field as u8).chain(last_segment(value).bytes());
     let mut hash = bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
@@ -164,7 +172,7 @@ impl Index {
         let (blocks, rows) = (u128::from(summary.blocks), u128::from(summary.rows));
         let body = blocks * u128::from(BLOCK_ENTRY_BYTES) + rows * blocks.div_ceil(8);
         let has_its_size = header.len() as u128 + body == u128::from(file.metadata()?.len());
-        if !(1..=3).contains(&summary.format)
+        if !(1..=4).contains(&summary.format)
             || summary.first > summary.end
             || rows == 0
             || !has_its_size
@@ -178,7 +186,8 @@ impl Index {
         match self.summary.format {
             1 => IndexFormat::First,
             2 => IndexFormat::Second,
-            _ => IndexFormat::Third,
+            3 => IndexFormat::Third,
+            _ => IndexFormat::Fourth,
         }
     }
 
@@ -205,7 +214,8 @@ impl Index {
     /// Clears the bits of the blocks that lack `term`.
     fn blocks_with(&self, term: &Term, mut blocks: Vec<u8>) -> io::Result<Vec<u8>> {
         if (self.format() == IndexFormat::First && term.may_be_later())
-            || (self.format() != IndexFormat::Third && term.is_of_credentials())
+            || (self.format() < IndexFormat::Third && term.is_of_credentials())
+            || (self.format() < IndexFormat::Fourth && term.is_of_person())
         {
             return Ok(blocks);
         }
@@ -240,7 +250,8 @@ mod tests {
 
     /// Each `?` becomes a digit, and each part between two `~` may be left out.
     const TEMPLATE: &str = concat!(
-        r#"{"eventVersion":"1.11","userIdentity":{"type":"IAMUser","arn":"user/?"},"#,
+        r#"{"eventVersion":"1.11","userIdentity":{"type":"IAMUser","arn":"user/?""#,
+        r#"~,"keysteadPerson":{"issuer":"https://i","subject":"?","name":"N?"}~},"#,
         r#""eventTime":"2026-01-01T00:00:0?Z","eventSource":"kms.amazonaws.com","#,
         r#""eventName":"Name?","userAgent":"x,\"requestParameters\":null"~,"errorCode":"E"~,"#,
         r#""requestParameters":{"keyId":"????"~,"aliasName":"alias/\n????"~"#,
@@ -268,7 +279,7 @@ mod tests {
                 split_lines(&lines).all(|line| Parts::of(line).and(Record::parse(line)).is_some())
             );
             let [quick, exact] = [IndexBuilder::for_own_records, IndexBuilder::new].map(|new| {
-                let mut builder = new(IndexFormat::Third);
+                let mut builder = new(IndexFormat::Fourth);
                 builder.add(&lines, b"");
                 builder.blocks.remove(0).1
             });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::LazyLock;
 
-use keystead_types::{CryptographicOperation, KeyArn, KeyId};
+use keystead_types::{CryptographicOperation, KeyArn, KeyId, Person};
 use memchr::memmem::{Finder, FinderRev};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,9 @@ pub struct Caller {
     /// The start of the id of the key material, for the operations that can use an old version.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub material: String,
+    /// The person behind a session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<Person>,
 }
 
 impl Caller {
@@ -52,6 +55,7 @@ impl Caller {
             operation: record.event_name.to_string(),
             error: record.error_code.to_string(),
             material: material.unwrap_or_default().to_owned(),
+            person: record.person(),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keystead_types::{AccessKeyId, AccountId, OidcProviderArn, Principal, UnixMillis};
+use keystead_types::{AccessKeyId, AccountId, OidcProviderArn, Person, Principal, UnixMillis};
 use serde::{Serialize, Serializer};
 
 use crate::AsText;
@@ -33,13 +33,16 @@ pub struct UserIdentity {
     /// For an admin call from this machine: the id of the calling process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process_id: Option<i32>,
+    /// The person whose token the node has verified. The name of a session is only the caller's choice.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "serialize_shared")]
+    pub keystead_person: Option<Arc<Person>>,
 }
 
-fn serialize_shared<S: Serializer>(
-    context: &Option<Arc<SessionContext>>,
+fn serialize_shared<T: Serialize, S: Serializer>(
+    shared: &Option<Arc<T>>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    context.as_deref().serialize(serializer)
+    shared.as_deref().serialize(serializer)
 }
 
 impl UserIdentity {
@@ -59,6 +62,9 @@ pub struct SessionContext {
     pub attributes: SessionAttributes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_identity: Option<String>,
+    /// The value of [`UserIdentity::keystead_person`] for each call of the session.
+    #[serde(skip)]
+    pub person: Option<Arc<Person>>,
 }
 
 /// The role that a session has assumed, or the user that created a federated user.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use keystead_audit::UNBOUNDED_FILE_WARNING;
 use keystead_audit_api::{
-    Filter, Followed, Request, SECOND_VERSION, Search, Searched, Status, THIRD_VERSION, Wanted,
+    Caller, FOURTH_VERSION, Filter, Followed, Request, SECOND_VERSION, Search, Searched, Status,
+    Wanted,
 };
 use keystead_audit_store::{Position, Proof, Query};
 use keystead_raft::MemberStatus;
@@ -49,10 +50,10 @@ impl CloudTrail {
             match request {
                 Request::Search(search) => {
                     let search = Search { filter: restrict(search.filter)?, ..search };
-                    to_json(&self.search_or_count(search, reader).await)
+                    to_json(&self.search_or_count(search, reader).await?)
                 }
                 Request::Follow { filter, positions } => {
-                    to_json(&self.follow(&restrict(filter)?, positions, reader).await)
+                    to_json(&self.follow(&restrict(filter)?, positions, reader).await?)
                 }
                 _ if account.is_some() => Err("only operators can do this".to_owned()),
                 Request::Status => to_json(&self.status()?),
@@ -129,7 +130,11 @@ impl CloudTrail {
         (answers, failures)
     }
 
-    async fn search_or_count(self: &Arc<Self>, search: Search, reader: Reader) -> Searched {
+    async fn search_or_count(
+        self: &Arc<Self>,
+        search: Search,
+        reader: Reader,
+    ) -> Result<Searched, String> {
         let Search {
             filter,
             since,
@@ -139,10 +144,12 @@ impl CloudTrail {
             limit,
             wanted,
             by_material,
+            by_person,
             version,
         } = search;
-        let (conditions, limit) =
-            (filter::conditions(&filter, &self.region.view()), limit.min(MAX_LIMIT));
+        let people = filter::select_people(&self.region, &filter, after.is_none()).await?;
+        let conditions = filter::conditions(&filter, &people, &self.region.view());
+        let limit = limit.min(MAX_LIMIT);
         let query = Query { conditions, since, until, oldest_first, after, limit };
         let counts =
             if wanted == Wanted::Counts { self.counts(&filter, query.span()).await } else { None };
@@ -150,15 +157,23 @@ impl CloudTrail {
             Some(counts) => counts,
             None => self.search(query, reader, wanted).await,
         };
-        if let Some(counted) = searched.counted.as_mut().filter(|_| !by_material) {
-            counted.usage.forget_material();
-            counted.partial_days.iter_mut().for_each(|(_, usage)| usage.forget_material());
+        if let Some(counted) = searched.counted.as_mut().filter(|_| !by_material || !by_person) {
+            let remove_unwanted = |caller: &mut Caller| {
+                if !by_material {
+                    caller.material.clear();
+                }
+                if !by_person {
+                    caller.person = None;
+                }
+            };
+            counted.usage.forget(remove_unwanted);
+            counted.partial_days.iter_mut().for_each(|(_, usage)| usage.forget(remove_unwanted));
         }
         searched
             .page
             .gaps
             .retain(|gap| !gap.is_expired || since.is_some() || version >= SECOND_VERSION);
-        Searched { version: THIRD_VERSION, ..searched }
+        Ok(Searched { version: FOURTH_VERSION, selection: people.description(), ..searched })
     }
 
     async fn verify(self: &Arc<Self>, member: &str, question: Question) -> Result<Vec<u8>, String> {
@@ -174,8 +189,9 @@ impl CloudTrail {
         filter: &Filter,
         positions: Option<BTreeMap<String, Position>>,
         reader: Reader,
-    ) -> Followed {
-        let conditions = filter::conditions(filter, &self.region.view());
+    ) -> Result<Followed, String> {
+        let people = filter::select_people(&self.region, filter, positions.is_none()).await?;
+        let conditions = filter::conditions(filter, &people, &self.region.view());
         let (mut positions, members) = (positions.unwrap_or_default(), self.members());
         // A client that sees other members than before searches for what it has missed.
         positions.retain(|id, _| members.iter().any(|member| member.id.to_string() == *id));
@@ -197,7 +213,7 @@ impl CloudTrail {
                 followed.failures.push(format!("member {}: records are gone", member.member.name));
             }
         }
-        followed
+        Ok(followed)
     }
 
     async fn prove(self: &Arc<Self>, event_id: String) -> Result<String, String> {

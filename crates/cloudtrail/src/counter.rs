@@ -12,6 +12,7 @@ use keystead_audit_store::{
 };
 use keystead_state::proto::{CountPosition, CountUsage, DayCount, UsageCaller, UsageRecord};
 use keystead_state::{UsageCounts, View};
+use keystead_types::Person;
 use serde::{Deserialize, Serialize};
 
 use crate::recorded_uses::UntrackedRecords;
@@ -339,10 +340,13 @@ fn to_record(
     caller: Caller,
     Count { calls, first, last }: Count,
 ) -> UsageRecord {
-    let Caller { principal, session_of, account, via, operation, error, mut material } = caller;
+    let Caller { principal, session_of, account, via, operation, error, mut material, person } =
+        caller;
     if view.cluster_version() < keystead_state::TRANSIT_VERSION {
         material.clear();
     }
+    let has_people = view.cluster_version() >= keystead_state::PEOPLE_VERSION;
+    let person = person.filter(|_| has_people).unwrap_or_default();
     UsageRecord {
         key: key.to_owned(),
         caller: Some(UsageCaller {
@@ -353,20 +357,38 @@ fn to_record(
             operation,
             error,
             material,
+            person_issuer: person.issuer,
+            person_subject: person.subject,
+            person_name: person.name,
         }),
         days: vec![DayCount { count: calls, first, last }],
     }
 }
 
 pub(crate) fn from_record(record: UsageRecord) -> (Caller, Vec<Count>) {
-    let UsageCaller { principal, session_of, account, via, operation, error, material } =
-        record.caller.unwrap_or_default();
+    let UsageCaller {
+        principal,
+        session_of,
+        account,
+        via,
+        operation,
+        error,
+        material,
+        person_issuer,
+        person_subject,
+        person_name,
+    } = record.caller.unwrap_or_default();
+    let person = Person { issuer: person_issuer, subject: person_subject, name: person_name };
+    let person = Some(person).filter(|person| !person.issuer.is_empty());
     let days = record.days.into_iter().map(|DayCount { count, first, last }| Count {
         calls: count,
         first,
         last,
     });
-    (Caller { principal, session_of, account, via, operation, error, material }, days.collect())
+    (
+        Caller { principal, session_of, account, via, operation, error, material, person },
+        days.collect(),
+    )
 }
 
 #[cfg(test)]

@@ -1,12 +1,41 @@
-//! Resolves the alias in the filter of a search.
+//! Resolves the alias and the names of people in the filter of a search.
 
-use keystead_audit_api::Filter;
+use keystead_audit_api::{Filter, SelectedPeople};
 use keystead_audit_store::{Field, Term};
-use keystead_state::{TRAILS_VERSION, View};
+use keystead_region::region::RegionServer;
+use keystead_state::proto::PersonRecord;
+use keystead_state::{PEOPLE_VERSION, TRAILS_VERSION, View};
 use keystead_types::{AccountId, AliasArn, AliasName};
 
-pub(crate) fn conditions(filter: &Filter, view: &View) -> Vec<Vec<Term>> {
-    let mut conditions = filter.conditions(alias_targets(filter, view));
+/// A first request fetches the sign-ins that members have not reported, so that its name finds a new
+/// person too. If a member does not answer, the search itself says so.
+pub(crate) async fn select_people(
+    region: &RegionServer,
+    filter: &Filter,
+    is_first_request: bool,
+) -> Result<SelectedPeople, String> {
+    let knows_people = region.view().cluster_version() >= PEOPLE_VERSION;
+    if filter.person.is_some() && !knows_people {
+        return Err(format!(
+            "a search for a person needs cluster version {PEOPLE_VERSION}; upgrade all members"
+        ));
+    }
+    let may_miss_people = knows_people
+        && is_first_request
+        && filter.possible_names().next().is_some()
+        && region.view().oidc_providers().next().is_some();
+    if may_miss_people && region.node().leader().is_some() {
+        region.learn_identities().await;
+    }
+    let view = region.view();
+    let account = filter.account.as_ref().and_then(|text| text.parse().ok());
+    SelectedPeople::of(filter, |name| {
+        view.people().named(account, name).map(PersonRecord::to_person)
+    })
+}
+
+pub(crate) fn conditions(filter: &Filter, people: &SelectedPeople, view: &View) -> Vec<Vec<Term>> {
+    let mut conditions = filter.conditions(alias_targets(filter, view), people);
     if view.cluster_version() < TRAILS_VERSION {
         // No record has this field yet, and some members do not know it.
         conditions

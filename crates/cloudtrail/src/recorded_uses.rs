@@ -8,8 +8,9 @@ use keystead_audit_store::{
 };
 use keystead_region::region::RegionServer;
 use keystead_region::uses::IdentityUseTracker;
+use keystead_state::proto::PersonRecord;
 use keystead_state::{IdentityUse, KeyUse, View};
-use keystead_types::{RequestId, UnixMillis};
+use keystead_types::{Issuer, RequestId, UnixMillis};
 
 /// Tells which records of requests another process wrote: an earlier one, or a former member.
 #[derive(Default)]
@@ -46,6 +47,9 @@ pub(crate) fn track_request(region: &RegionServer, line: &[u8]) {
     if !record.error_code.is_empty() {
         return;
     }
+    if let Some((sign_in, time)) = sign_in(&record, line) {
+        region.record_sign_in(&region.view(), sign_in, time);
+    }
     for found in used_keys(&record).iter().filter_map(|name| key_use(&record, name)) {
         region.key_uses.record(found);
     }
@@ -74,12 +78,25 @@ fn key_use(record: &Record<'_>, name: &str) -> Option<KeyUse> {
 }
 
 fn identity_use(record: &Record<'_>) -> Option<IdentityUse> {
-    Some(IdentityUse {
-        id: record.used_identity()?.into(),
-        used_at: exact_time(record)?,
-        service: record.event_source.split('.').next()?.into(),
-        certificate: None,
-    })
+    let service = record.event_source.split('.').next()?;
+    Some(IdentityUse::new(record.used_identity()?.into(), exact_time(record)?, service.into()))
+}
+
+/// Returns the sign-in that the record of a successful request shows. Earlier releases recorded no
+/// verified name, and their records must not take a name away.
+fn sign_in(record: &Record<'_>, line: &[u8]) -> Option<(PersonRecord, UnixMillis)> {
+    let person = record.recorded_person()?;
+    if record.event_name != "AssumeRoleWithWebIdentity" {
+        return None;
+    }
+    let whole: serde_json::Value = serde_json::from_slice(line).ok()?;
+    let session_id = whole.pointer("/responseElements/assumedRoleUser/assumedRoleId")?.as_str()?;
+    let (role_id, _) = session_id.split_once(':')?;
+    let account = record.recipient_account_id.parse().ok()?;
+    let issuer = Issuer::from_url(&person.issuer).ok()?;
+    let sign_in =
+        PersonRecord::of_sign_in(account, &issuer, &person.subject, &person.name, role_id);
+    Some((sign_in, exact_time(record)?))
 }
 
 /// `eventTime` has whole seconds. The first 48 bits of the event id have the milliseconds.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_region::region::RegionServer;
 use keystead_region::use_source::UsesOf;
-use keystead_state::proto::CertificateRecord;
+use keystead_state::proto::{CertificateRecord, PersonRecord};
 use keystead_state::{IdentityUse, KeyUse};
 use keystead_types::UnixMillis;
 use prost::Message;
@@ -33,6 +33,9 @@ struct SentIdentityUse {
     /// The encoded record of a certificate that the state lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     certificate: Option<Vec<u8>>,
+    /// The encoded record of a sign-in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sign_in: Option<Vec<u8>>,
 }
 
 impl UnreportedUses {
@@ -67,11 +70,14 @@ impl UnreportedUses {
                 sent.certificate.as_deref().map(CertificateRecord::decode).transpose();
             let certificate =
                 certificate.map_err(|_| "it sent a certificate that cannot be read")?;
+            let sign_in = sent.sign_in.as_deref().map(PersonRecord::decode).transpose();
+            let sign_in = sign_in.map_err(|_| "it sent a sign-in that cannot be read")?;
             region.identity_uses.record(IdentityUse {
                 id: sent.id.into(),
                 used_at: UnixMillis(sent.at_ms),
                 service: sent.service.into(),
                 certificate: certificate.map(Arc::new),
+                sign_in: sign_in.map(Arc::new),
             });
         }
         Ok(())
@@ -107,6 +113,7 @@ impl SentIdentityUse {
             at_ms: known.used_at.0,
             service: known.service.to_string(),
             certificate: known.certificate.as_deref().map(Message::encode_to_vec),
+            sign_in: known.sign_in.as_deref().map(Message::encode_to_vec),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use keystead_audit_store::{ClusterStage, Round};
 use keystead_background::{Job, Next, Periodic, TaskHandle, every, repeat};
 use keystead_region::clock;
-use keystead_state::{AUDIT_VERSION, CREDENTIALS_VERSION, TRAILS_VERSION};
+use keystead_state::{AUDIT_VERSION, CREDENTIALS_VERSION, PEOPLE_VERSION, TRAILS_VERSION};
 use metrics::gauge;
 
 use crate::anchoring::BARRIER_TIMEOUT;
@@ -191,7 +191,8 @@ impl Periodic for Maintenance {
         // Wrong clocks must not drop records.
         let now = clock::now().min(view.certain_clock()).seconds();
         let stage = match view.cluster_version() {
-            CREDENTIALS_VERSION.. => ClusterStage::Current,
+            PEOPLE_VERSION.. => ClusterStage::Current,
+            CREDENTIALS_VERSION..PEOPLE_VERSION => ClusterStage::ThirdIndexes,
             TRAILS_VERSION..CREDENTIALS_VERSION => ClusterStage::SecondIndexes,
             version if version < AUDIT_VERSION && view.is_initialised() => ClusterStage::Unsigned,
             _ => ClusterStage::FirstIndexes,

@@ -8,7 +8,7 @@ use keystead_audit_client::{Coverage, KeyUsage, UsageQuery, key_usage, next_page
 use keystead_audit_store::{Caller, Count, DAY_SECONDS};
 use keystead_aws_client::now;
 use keystead_review_api::{KeyVersion, PrincipalKind};
-use keystead_types::UnixMillis;
+use keystead_types::{Person, UnixMillis};
 use serde_json::Value;
 
 use crate::backend::{AccountTrail, Backend};
@@ -49,6 +49,8 @@ pub struct CallerUse {
     pub failures: u64,
     pub last_use: Option<u64>,
     pub operations: BTreeSet<String>,
+    /// The people who have used the key in sessions of this role.
+    pub people: BTreeSet<Person>,
     pub last_error: Option<String>,
     /// The audit record of the latest denial.
     pub denial: Option<Value>,
@@ -146,6 +148,7 @@ impl Usage {
         known.uses += count.calls;
         known.last_use.get_or_insert(time);
         known.operations.insert(caller.operation.clone());
+        known.people.extend(caller.person.clone());
     }
 
     /// Finds the latest denial of each caller, in the second that its count names.

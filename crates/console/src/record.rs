@@ -24,15 +24,11 @@ pub(crate) fn principal_of(record: &Value) -> String {
         .unwrap_or_else(|| identity["type"].as_str().unwrap_or("unknown").to_owned())
 }
 
-/// Returns the person of a record, as far as it names one: a session's name, or a token's subject.
-pub(crate) fn person_of(record: &Value) -> Option<String> {
+/// Returns the name of the caller's session. The caller has chosen it, so it names no person.
+pub(crate) fn session_name_of(record: &Value) -> Option<String> {
     let identity = &record["userIdentity"];
-    let name = match identity["type"].as_str()? {
-        "AssumedRole" => identity["arn"].as_str()?.rsplit('/').next(),
-        "WebIdentityUser" => identity["userName"].as_str(),
-        _ => None,
-    };
-    name.map(str::to_owned)
+    let arn = identity["arn"].as_str().filter(|_| identity["type"] == "AssumedRole")?;
+    arn.rsplit('/').next().map(str::to_owned)
 }
 
 /// Returns the key that a record is about.

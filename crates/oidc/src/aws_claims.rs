@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use keystead_types::Person;
+
 use crate::json::Json;
 use crate::jwt::{Claims, TokenError, read_object, read_string, read_strings};
 
@@ -41,6 +43,18 @@ pub struct AwsClaims {
     pub source_identity: Option<String>,
     /// The session name. It replaces the name in a request.
     pub session_name: Option<String>,
+}
+
+impl Claims {
+    /// Returns the name that the provider vouches for: the claimed session name, or else a verified
+    /// address. People can often choose their `preferred_username` and an unverified address.
+    pub fn verified_name(&self) -> Option<&str> {
+        let text = |claim: &str| self.all_claims.get(claim).and_then(Json::as_str);
+        let is_email_verified = self.all_claims.get("email_verified") == Some(&Json::Bool(true));
+        let claimed = text(SESSION_NAME).or(text(SHORT_SESSION_NAME));
+        let email = text("email").filter(|email| is_email_verified && email.contains('@'));
+        claimed.into_iter().chain(email).find(|name| Person::is_valid_name(name))
+    }
 }
 
 impl AwsClaims {

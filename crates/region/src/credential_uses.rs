@@ -1,9 +1,9 @@
-//! The last uses of credentials. The cluster learns of a certificate with the report of its use.
+//! The last uses of credentials. The cluster learns of a certificate or a person with the report of a use.
 
 use std::sync::Arc;
 
-use keystead_state::proto::CertificateRecord;
-use keystead_state::{CREDENTIALS_VERSION, Credential, IdentityUse, View};
+use keystead_state::proto::{CertificateRecord, PersonRecord};
+use keystead_state::{CREDENTIALS_VERSION, Credential, IdentityUse, PEOPLE_VERSION, View};
 use keystead_types::{ClientCertificate, UnixMillis};
 
 use crate::region::RegionServer;
@@ -36,17 +36,24 @@ impl RegionServer {
             })
         });
         let id = certificate.id.clone().into();
-        self.identity_uses.record(IdentityUse { id, used_at, service, certificate: record });
+        let noted = IdentityUse { certificate: record, ..IdentityUse::new(id, used_at, service) };
+        self.identity_uses.record(noted);
     }
 
-    /// Gathers the uses of all members, and stores the certificates that the state does not have
-    /// yet. Returns what may still be missing.
-    pub async fn learn_certificates(&self) -> UseGaps {
+    pub fn record_sign_in(&self, view: &View, sign_in: PersonRecord, time: UnixMillis) {
+        if view.cluster_version() >= PEOPLE_VERSION {
+            self.identity_uses.record(IdentityUse::of_sign_in(sign_in, time));
+        }
+    }
+
+    /// Gathers the uses of all members, and stores the certificates and the sign-ins that the state does
+    /// not have yet. Returns what may still be missing.
+    pub async fn learn_identities(&self) -> UseGaps {
         let mut gaps = self.gather_uses(UsesOf::AllIdentities).await;
         let mut uses = self.identity_uses.unreported(&self.view());
-        uses.retain(|noted| noted.certificate.is_some());
+        uses.retain(|noted| noted.certificate.is_some() || noted.sign_in.is_some());
         if let Err(error) = self.report_uses(&[], &uses).await {
-            let description = format!("newly used certificates could not be stored: {error}");
+            let description = format!("new certificates and sign-ins could not be stored: {error}");
             gaps.0.push(UseGap { until: UnixMillis(u64::MAX), description });
         }
         gaps

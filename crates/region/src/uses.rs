@@ -58,6 +58,15 @@ impl ResourceUse for IdentityUse {
     }
 
     fn last_use_in(&self, view: &View) -> Option<UnixMillis> {
+        if let Some(sign_in) = &self.sign_in {
+            // A new person, name or role is reported without delay.
+            let known = view.people().get(&sign_in.link()).filter(|known| {
+                let is_later = known.signed_in_ms >= self.used_at.0;
+                (is_later || known.name == sign_in.name)
+                    && sign_in.role_ids.iter().all(|id| known.role_ids.contains(id))
+            });
+            return Some(UnixMillis(known.map_or(0, |known| known.signed_in_ms)));
+        }
         // A certificate that the state lacks counts as never used.
         if self.certificate.as_ref().is_some_and(|new| view.certificate(&self.id) != Some(new)) {
             return Some(UnixMillis(0));

@@ -1,7 +1,9 @@
-//! Credentials of every kind: their list, and their revocation.
+//! Credentials of every kind: their list, their revocation, and the people behind them.
 //!
 //! An account's caller signs these operations for the service `kms`. An operator sends them through
 //! the admin API.
+
+use std::fmt;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,7 @@ macro_rules! operations {
 
 operations! {
     ListCredentials -> CredentialPage, is_change: false;
+    ListPeople -> PeoplePage, is_change: false;
     PreviewRevocation -> Revocation, is_change: false;
     RevokeCredentials -> Revocation, is_change: true;
     ReadmitPerson -> Readmission, is_change: true;
@@ -39,6 +42,9 @@ messages! {
     #[serde(deny_unknown_fields)]
     pub struct ListCredentials {
         pub user: Option<String>,
+        /// Only what stems from this person: a verified name, or an issuer, a space and a subject.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub person: Option<String>,
         pub kind: Option<String>,
         pub marker: String,
     }
@@ -47,7 +53,7 @@ messages! {
         pub credentials: Vec<Credential>,
         pub next_marker: Option<String>,
         pub not_listed: Vec<NotListed>,
-        /// The periods in which uses may be missing. Only the first page has these, and the next member.
+        /// The periods in which uses may be missing. Only the first page has these.
         pub gaps: Vec<String>,
         pub revoked_persons: Vec<RevokedPerson>,
     }
@@ -56,6 +62,37 @@ messages! {
         pub account: String,
         pub issuer: String,
         pub subject: String,
+        pub name: Option<String>,
+    }
+
+    pub struct Person {
+        pub issuer: String,
+        pub subject: String,
+        /// The name that a node has verified, if any.
+        pub name: Option<String>,
+    }
+
+    #[serde(deny_unknown_fields)]
+    pub struct ListPeople {
+        /// Only the people with this name, or the one with this issuer and subject.
+        pub person: Option<String>,
+        pub marker: String,
+    }
+
+    pub struct PeoplePage {
+        pub people: Vec<KnownPerson>,
+        pub next_marker: Option<String>,
+        /// Why sign-ins may be missing.
+        pub gaps: Vec<String>,
+    }
+
+    pub struct KnownPerson {
+        pub account: String,
+        pub person: Person,
+        /// The ARNs of the latest roles that the person has assumed.
+        pub roles: Vec<String>,
+        pub last_sign_in: u64,
+        pub is_revoked: bool,
     }
 
     pub struct Credential {
@@ -72,6 +109,8 @@ messages! {
         pub created: Option<u64>,
         pub expires: Option<u64>,
         pub last_used: Option<u64>,
+        /// The person from whose sign-in it stems.
+        pub person: Option<Person>,
     }
 
     pub struct NotListed {
@@ -95,6 +134,12 @@ messages! {
         pub user: Option<String>,
         pub issuer: Option<String>,
         pub subject: Option<String>,
+        /// A verified name, or an issuer, a space and a subject.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub person: Option<String>,
+        /// The ids of descendants that stay, together with their own descendants.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub spare: Vec<String>,
     }
 
     pub struct Revocation {
@@ -102,8 +147,34 @@ messages! {
         pub not_ended: Vec<NotEnded>,
         /// It includes those that the list cannot show, such as those of other accounts.
         pub not_ended_count: usize,
-        /// Sentences about what the two lists cannot show.
+        /// Sentences about what the lists cannot show.
         pub notes: Vec<String>,
+        /// `None` from a node of release 0.6.0, which does not check this.
+        pub is_target_found: Option<bool>,
+        /// The account in which the revocation holds; `None` if it holds in all.
+        pub account: Option<String>,
+        /// The target, if that is a person.
+        pub person: Option<Person>,
+        pub spared: Vec<Spared>,
+        pub still_works: Vec<StillWorks>,
+        pub leaves_no_administrator: bool,
+    }
+
+    pub struct Spared {
+        pub credential: Credential,
+        /// Whether the target has held or made this credential, and so may know its secret.
+        pub is_secret_seen: bool,
+    }
+
+    /// Access that the revocation does not end.
+    pub struct StillWorks {
+        pub what: String,
+        /// Otherwise the node could not check whether there is such access.
+        pub is_checked: bool,
+        /// A line for a shell that ends or finds this access.
+        pub command: Option<String>,
+        /// The Region in which to run that line, if it is another one.
+        pub region: Option<String>,
     }
 
     pub struct NotEnded {
@@ -115,9 +186,28 @@ messages! {
     pub struct ReadmitPerson {
         pub issuer: String,
         pub subject: String,
+        /// In the place of the other two, as in `RevokeCredentials`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub person: Option<String>,
     }
 
-    pub struct Readmission {}
+    pub struct Readmission {
+        /// `None` from a node of release 0.6.0.
+        pub person: Option<Person>,
+    }
+}
+
+impl From<keystead_types::Person> for Person {
+    fn from(keystead_types::Person { issuer, subject, name }: keystead_types::Person) -> Self {
+        Self { issuer, subject, name: Some(name).filter(|name| !name.is_empty()) }
+    }
+}
+
+impl fmt::Display for Person {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { issuer, subject, name } = self.clone();
+        keystead_types::Person { issuer, subject, name: name.unwrap_or_default() }.fmt(formatter)
+    }
 }
 
 /// Answers as the revocation would, and changes nothing.

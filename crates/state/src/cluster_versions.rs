@@ -82,6 +82,15 @@ pub const SALVAGED_NAMES_VERSION: u32 = 13;
 pub const SETUP_VERSION: u32 = 13;
 /// From this cluster version, a node's database may keep several records of changes in one row.
 pub const ROW_BUNDLES_VERSION: u32 = 13;
+/// From this cluster version, the state lists the people who sign in. Their sessions have their verified
+/// names, and the counts of key usage and the indexes of the audit trail name them.
+pub const PEOPLE_VERSION: u32 = 14;
+/// From this cluster version, a revocation can spare a credential with its descendants, ends the tokens
+/// that a session has made, and counts in its author's share of the account's room.
+pub const SPARING_VERSION: u32 = 14;
+/// From this cluster version, a token's record says what the token depends on, and a new root key
+/// removes the records of the tokens that it ends.
+pub const TOKEN_STATUS_VERSION: u32 = 14;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;

@@ -28,6 +28,8 @@ pub(crate) struct Registry {
     pub(crate) revoked_sessions: LargeSet<(u64, CredentialLink)>,
     /// The revocations of sessions (`true`) are counted apart from the others.
     revocation_counts: RedBlackTreeMapSync<(Scope, bool), usize>,
+    /// The same counts for each author.
+    author_counts: RedBlackTreeMapSync<(Scope, bool, u64), usize>,
 }
 
 impl Registry {
@@ -136,8 +138,9 @@ impl Registry {
         &self,
         account: Scope,
         kind: LinkKind,
+        first_name: String,
     ) -> impl Iterator<Item = &str> {
-        let entries = self.revoked_by_account.range((account, kind, String::new())..);
+        let entries = self.revoked_by_account.range((account, kind, first_name)..);
         let entries = entries.take_while(move |entry| (entry.0, entry.1) == (account, kind));
         entries.map(|(.., name)| name.as_str())
     }
@@ -148,12 +151,26 @@ impl Registry {
         self.revocation_counts.get(&counted).copied().unwrap_or_default()
     }
 
+    /// Returns how many of those revocations one author has made.
+    pub(crate) fn revocation_count_of(&self, author: u64, subject: &CredentialLink) -> usize {
+        let counted = (subject.account, subject.is_temporary(), author);
+        self.author_counts.get(&counted).copied().unwrap_or_default()
+    }
+
+    fn count_revocation(&mut self, subject: &CredentialLink, author: u64, change: isize) {
+        let is_of_session = subject.is_temporary();
+        change_count(&mut self.revocation_counts, (subject.account, is_of_session), change);
+        if author != 0 {
+            change_count(&mut self.author_counts, (subject.account, is_of_session, author), change);
+        }
+    }
+
     pub(crate) fn insert_revocation(&mut self, subject: CredentialLink, record: RevocationRecord) {
         if subject.is_temporary() {
             self.revoked_sessions.insert((record.revoked_ms, subject.clone()));
         }
         self.revoked_by_account.insert((subject.account, subject.kind(), subject.name.clone()));
-        change_count(&mut self.revocation_counts, (subject.account, subject.is_temporary()), 1);
+        self.count_revocation(&subject, record.author, 1);
         let mut named = self.revocations_named(&subject.name).to_vec();
         let place = named.partition_point(|other| other.subject < record.subject);
         named.insert(place, Arc::new(record));
@@ -167,7 +184,7 @@ impl Registry {
         let record = self.revocation(subject)?.clone();
         self.revoked_sessions.remove(&(record.revoked_ms, subject.clone()));
         self.revoked_by_account.remove(&(subject.account, subject.kind(), subject.name.clone()));
-        change_count(&mut self.revocation_counts, (subject.account, subject.is_temporary()), -1);
+        self.count_revocation(subject, record.author, -1);
         let mut named = self.revocations_named(&subject.name).to_vec();
         named.retain(|other| other.subject != record.subject);
         if named.is_empty() {
@@ -181,5 +198,8 @@ impl Registry {
 
 fn change_count<K: Ord>(counts: &mut RedBlackTreeMapSync<K, usize>, key: K, change: isize) {
     let count = counts.get(&key).copied().unwrap_or_default();
-    counts.insert_mut(key, count.saturating_add_signed(change));
+    match count.saturating_add_signed(change) {
+        0 => _ = counts.remove_mut(&key),
+        changed => counts.insert_mut(key, changed),
+    }
 }

@@ -31,6 +31,7 @@ mod lineage;
 mod loader;
 mod model;
 mod operators;
+mod people;
 mod quotas;
 mod reason;
 mod record_id;
@@ -59,9 +60,10 @@ pub use audit::{Audit, RESTORE_ORIGIN};
 pub use cluster_versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
     COPY_PROOFS_VERSION, CREDENTIALS_VERSION, IAM_CONDITIONS_VERSION, LINEAGE_VERSION,
-    OPERATORS_VERSION, PRESIGNED_RETRY_VERSION, RENEWAL_VERSION, REPEATED_REVOCATIONS_VERSION,
-    ROW_BUNDLES_VERSION, SALVAGE_VERSION, SETUP_VERSION, STORED_KEYS_VERSION,
-    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION, UNKNOWN_CLAIMS_VERSION,
+    OPERATORS_VERSION, PEOPLE_VERSION, PRESIGNED_RETRY_VERSION, RENEWAL_VERSION,
+    REPEATED_REVOCATIONS_VERSION, ROW_BUNDLES_VERSION, SALVAGE_VERSION, SETUP_VERSION,
+    SPARING_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION,
+    UNKNOWN_CLAIMS_VERSION,
 };
 pub use comparison::Revocation;
 pub use credentials::{
@@ -82,6 +84,7 @@ pub use model::{
     Revision, Role, RotationSchedule, User, WrappedRootKey, policy_size,
 };
 pub use operators::{ApprovingShares, Operators, is_in_shares};
+pub use people::People;
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use record_id::RecordId;
@@ -142,6 +145,10 @@ pub mod limits {
     pub const ANCESTORS_PER_CREDENTIAL: usize = 64;
     /// An account can revoke so many sessions, and as many other subjects. Operators have no limit.
     pub const REVOCATIONS_PER_ACCOUNT: usize = 100_000;
+    /// Beyond so many people of one provider in one account, the earliest last sign-in is forgotten.
+    pub const PEOPLE_PER_PROVIDER: usize = 100_000;
+    /// How many roles the record of a person keeps.
+    pub const ROLES_PER_PERSON: usize = 16;
     /// A session lasts for at most 36 hours. The rest is for a node whose clock was ahead.
     pub const SESSION_REVOCATION_RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
     pub const TAGS_PER_KEY: usize = 50;

@@ -156,7 +156,8 @@ fn message(reason: Reason) -> &'static str {
         }
         Reason::CredentialRevoked => "the credential was revoked for good; make a new one",
         Reason::RevocationLimit => {
-            "the account has 100,000 such revocations; an operator can still revoke this"
+            "you have used up your share of the account's 100,000 such revocations; an operator can \
+             still revoke this"
         }
         Reason::PersonNotRevoked => "this person is not revoked",
         Reason::OperatorNotExcluded => "this operator is not excluded",

@@ -9,7 +9,9 @@ use keystead_types::{
 };
 use prost::Message;
 
-use crate::proto::{CertificateRecord, CredentialLink, OriginRecord, RevocationRecord};
+use crate::proto::{
+    CertificateRecord, CredentialLink, OriginRecord, PersonRecord, RevocationRecord,
+};
 
 /// The tag bytes that the state's row keys may begin with. The others are reserved for the store.
 pub const ROW_TAGS: RangeInclusive<u8> = 0x10..=0xEF;
@@ -72,6 +74,8 @@ pub(crate) const CERTIFICATE: u8 = 0x45;
 pub(crate) const REVOCATION: u8 = 0x46;
 // From cluster version 13.
 pub(crate) const SETUP: u8 = 0x47;
+// From cluster version 14.
+pub(crate) const PERSON: u8 = 0x48;
 // From cluster version 14.
 pub(crate) const REMOVED_KMIP_CLIENTS: u8 = 0x4C;
 // From cluster version 14.
@@ -181,6 +185,10 @@ pub(crate) fn certificate(record: &CertificateRecord) -> Vec<u8> {
 
 pub(crate) fn revocation(record: &RevocationRecord) -> Vec<u8> {
     link_row(REVOCATION, record.subject.as_ref())
+}
+
+pub(crate) fn person(record: &PersonRecord) -> Vec<u8> {
+    link_row(PERSON, Some(&record.link()))
 }
 
 fn link_row(tag: u8, link: Option<&CredentialLink>) -> Vec<u8> {

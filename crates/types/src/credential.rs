@@ -23,6 +23,11 @@ impl CredentialId {
         parse_fingerprint(&self.0)
     }
 
+    /// Whether this is the id of a long-term access key.
+    pub fn is_access_key(&self) -> bool {
+        !self.is_temporary() && self.fingerprint().is_none()
+    }
+
     /// Whether this is the id of a session or a token.
     pub fn is_temporary(&self) -> bool {
         self.0.len() == 20 && self.0.starts_with("ASIA")

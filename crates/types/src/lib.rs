@@ -13,6 +13,7 @@ mod ids;
 pub mod kv_limits;
 mod network;
 mod oidc;
+mod person;
 mod principal;
 mod service;
 mod short_text;
@@ -37,6 +38,7 @@ pub use ids::{
 };
 pub use network::IpNetwork;
 pub use oidc::{Issuer, OidcProviderArn};
+pub use person::{Person, PersonChoice};
 pub use principal::{Principal, RootOrUserArn, SessionArn, SessionName, iam_arn};
 pub use service::ServiceName;
 pub use short_text::{ShortText, hash_text};

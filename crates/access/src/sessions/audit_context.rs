@@ -1,6 +1,7 @@
 //! Describes a session in the audit trail: the `sessionContext` of its records.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use keystead_audit::AsText;
 use keystead_audit::identity::{
@@ -39,5 +40,6 @@ pub(super) fn audit_context(principal: &Principal, session: &Session) -> Session
         web_id_federation_data: session.direct_oidc_provider().map(federation),
         attributes: SessionAttributes { creation_date, mfa_authenticated: "false" },
         source_identity: Some(session.source_identity.clone()).filter(|name| !name.is_empty()),
+        person: session.person().map(Arc::new),
     }
 }

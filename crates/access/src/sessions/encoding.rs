@@ -37,6 +37,8 @@ const CERTIFICATE_FLAG: u8 = 32;
 
 const PARENTS_FLAG: u8 = 64;
 
+const PERSON_NAME_FLAG: u8 = 128;
+
 const TRANSITIVE_FLAG: u8 = 1;
 
 /// The only value of `amr` if its real values are unknown. A flag would make members of earlier
@@ -50,6 +52,7 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
         | if session.claims.is_some() { CLAIMS_FLAG } else { 0 }
         | if session.origin.certificate.is_some() { CERTIFICATE_FLAG } else { 0 }
         | if session.origin.parents.is_empty() { 0 } else { PARENTS_FLAG }
+        | if session.person_name.is_empty() { 0 } else { PERSON_NAME_FLAG }
         | match session.kind {
             SessionKind::Plain => 0,
             SessionKind::Stored => STORED_FLAG,
@@ -103,6 +106,9 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
         methods.iter().try_for_each(|method| write_string(&mut content, method))?;
     }
     write_origin(&mut content, &session.origin)?;
+    if !session.person_name.is_empty() {
+        write_string(&mut content, &session.person_name)?;
+    }
     content.extend_from_slice(&encode_policies_and_tags(session)?);
     Some(content)
 }
@@ -166,7 +172,7 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         _ => SessionKind::StoredForAccessKey,
     };
     let others = VIA_SERVICE_FLAG | CLAIMS_FLAG | STORED_FLAG | FOR_ACCESS_KEY_FLAG;
-    let others = others | CERTIFICATE_FLAG | PARENTS_FLAG;
+    let others = others | CERTIFICATE_FLAG | PARENTS_FLAG | PERSON_NAME_FLAG;
     let chained = parse_flag(flags & !others, CHAINED_FLAG)?;
     let id = rest.read_array()?;
     let account = AccountId::from_number(rest.read_u64()?)?;
@@ -221,6 +227,10 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         }
     };
     let origin = read_origin(&mut rest, flags)?;
+    let person_name = match flags & PERSON_NAME_FLAG {
+        0 => String::new(),
+        _ => rest.read_string().filter(|name| !name.is_empty())?.to_owned(),
+    };
     let inline_policy = rest.read_string()?.to_owned();
     let managed_policies =
         (0..rest.read_u8()?).map(|_| rest.read_string()?.parse().ok()).collect::<Option<_>>()?;
@@ -243,6 +253,7 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         source_identity,
         oidc_provider,
         subject,
+        person_name,
         claims,
         inline_policy,
         managed_policies,

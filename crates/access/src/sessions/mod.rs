@@ -20,7 +20,7 @@ use keystead_policy::{Document, Kind, NamedDocument};
 use keystead_sigv4::Rejection;
 use keystead_state::{Policy, View};
 use keystead_types::{
-    AccessKeyId, AccountId, OidcProviderArn, OidcProviderId, PolicyId, Principal, RoleId,
+    AccessKeyId, AccountId, OidcProviderArn, OidcProviderId, Person, PolicyId, Principal, RoleId,
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
@@ -54,6 +54,8 @@ pub struct Session {
     pub oidc_provider: Option<SessionOidcProvider>,
     /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
+    /// The verified name of that subject; empty if it has none, and before cluster version 14.
+    pub person_name: String,
     /// More claims of that token. Chained sessions and those of earlier releases have none.
     pub claims: Option<SessionClaims>,
     /// The text of the inline session policy; empty if there is none.
@@ -204,6 +206,17 @@ impl Session {
     pub fn direct_oidc_provider(&self) -> Option<&OidcProviderArn> {
         let provider = self.oidc_provider.as_ref().filter(|_| !self.chained);
         provider.map(|provider| &provider.arn)
+    }
+
+    /// Returns the person who began this session or its chain. An account does not learn the people of
+    /// another.
+    pub fn person(&self) -> Option<Person> {
+        let provider = self.oidc_provider.as_ref().filter(|one| one.arn.account == self.account)?;
+        Some(Person {
+            issuer: provider.arn.issuer.url(),
+            subject: self.subject.clone(),
+            name: self.person_name.clone(),
+        })
     }
 
     /// Returns the names of the claims that this session has kept in full. The token of its

@@ -155,6 +155,7 @@ mod tests {
             source_identity: "alice".to_owned(),
             oidc_provider: None,
             subject: String::new(),
+            person_name: String::new(),
             claims: None,
             inline_policy: "{}".to_owned(),
             managed_policies: vec!["ANPAQ3EGVXKZ7N2YH5W40".parse().unwrap()],
@@ -210,9 +211,10 @@ mod tests {
         let claims = Some(SessionClaims::new("app".into(), Some(vec!["pwd".into(), "mfa".into()])));
         let federated =
             Session { oidc_provider: longest_provider(), subject, claims, ..role_session() };
+        let named = Session { person_name: "ada@example.com".to_owned(), ..federated.clone() };
         let stored = [SessionKind::Stored, SessionKind::StoredForAccessKey]
             .map(|kind| Session { kind, ..session(user.clone()) });
-        let others = [role_session(), session(user), plain, federated, forwarded_session()];
+        let others = [role_session(), session(user), plain, federated, named, forwarded_session()];
         for session in others.into_iter().chain(stored) {
             let made = issue_credentials(&keyring, &session).unwrap();
             let (opened, secret) = decrypt(&keyring, &made.token).unwrap().unwrap();
@@ -256,7 +258,7 @@ mod tests {
             assert_eq!(encoding::decode(&content[..length]), None, "{length}");
         }
         assert_eq!(encoding::decode(&[&content[..], b"\0"].concat()), None);
-        // An unknown version and an unknown flag are both rejected.
+        // An unknown version, and a flag without its field, are both rejected.
         for at in [0, 1] {
             let mut changed = content.clone();
             changed[at] |= 0x80;
@@ -274,6 +276,7 @@ mod tests {
         session.source_identity = "x".repeat(256);
         session.claims = Some(SessionClaims::new("𝐚".repeat(255), Some(vec!["m".repeat(32); 16])));
         (session.oidc_provider, session.subject) = (longest_provider(), "s".repeat(255));
+        session.person_name = "n".repeat(128);
         let rest = session.packed_policy_len().unwrap() - session.inline_policy.len();
         session.inline_policy = "x".repeat(MAX_PACKED_POLICY_BYTES - rest);
         assert_eq!(session.packed_policy_len(), Some(MAX_PACKED_POLICY_BYTES));

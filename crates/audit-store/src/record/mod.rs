@@ -3,12 +3,14 @@
 pub(crate) mod credentials;
 pub(crate) mod latest;
 pub(crate) mod parts;
+mod people;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use keystead_types::{RequestId, UnixMillis};
+use keystead_types::{Person, RequestId, UnixMillis};
 use memchr::memmem::{Finder, FinderRev};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -41,6 +43,12 @@ pub enum Field {
     /// The access key or certificate from which the caller's session came, or the caller's certificate.
     SourceAccessKey = 15,
     SourceAddress = 16,
+    /// The `Person::id` of the person behind the call.
+    Person = 17,
+    /// The verified name of that person, in lower case.
+    PersonName = 18,
+    /// Like `Principal`, but without the names that a caller can choose, such as that of a session.
+    AssignedName = 19,
 }
 
 /// A value that a field must have.
@@ -126,6 +134,9 @@ pub struct Identity<'a> {
     session_context: SessionContext<'a>,
     #[serde(borrow)]
     pub invoked_by: Text<'a>,
+    #[serde(borrow)]
+    identity_provider: Text<'a>,
+    keystead_person: Option<Person>,
 }
 
 #[derive(Default, Deserialize)]
@@ -133,6 +144,13 @@ pub struct Identity<'a> {
 struct SessionContext<'a> {
     #[serde(borrow)]
     session_issuer: Issuer<'a>,
+    web_id_federation_data: Option<Federation>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Federation {
+    attributes: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -357,7 +375,13 @@ impl<'a> Record<'a> {
                 self.visit_later_terms(&mut compare);
             }
             if terms.iter().any(Term::is_of_credentials) {
-                self.visit_credential_terms(compare);
+                self.visit_credential_terms(&mut compare);
+            }
+            if terms.iter().any(Term::is_of_person) {
+                self.visit_person_terms(&mut compare);
+            }
+            if terms.iter().any(|term| term.0 == Field::AssignedName) {
+                self.visit_assigned_names(compare);
             }
             found
         })

@@ -28,6 +28,8 @@ pub enum ClusterStage {
     FirstIndexes,
     /// It reads the first two formats.
     SecondIndexes,
+    /// It reads the first three formats.
+    ThirdIndexes,
     Current,
 }
 
@@ -54,7 +56,8 @@ impl Store {
         let format = match stage {
             ClusterStage::Unsigned | ClusterStage::FirstIndexes => IndexFormat::First,
             ClusterStage::SecondIndexes => IndexFormat::Second,
-            ClusterStage::Current => IndexFormat::Third,
+            ClusterStage::ThirdIndexes => IndexFormat::Third,
+            ClusterStage::Current => IndexFormat::Fourth,
         };
         if signer.is_none() && (stage != ClusterStage::Unsigned || self.has_signed()) {
             // Without its key, the node can vouch only for what this process has written.

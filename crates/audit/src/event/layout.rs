@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use keystead_api::json_text::push_plain;
+use keystead_types::Person;
 
 use super::{AdditionalData, Event, EventType, Resource, ResourceArn, SourceAddress, TlsDetails};
 use crate::AsText;
@@ -92,6 +93,13 @@ json_object!(UserIdentity {
     "invokedBy": invoked_by if invoked_by.is_some(),
     "identityProvider": identity_provider if identity_provider.is_some(),
     "processId": process_id if process_id.is_some(),
+    "keysteadPerson": keystead_person if keystead_person.is_some(),
+});
+
+json_object!(Person {
+    "issuer": issuer,
+    "subject": subject,
+    "name": name if !name.is_empty(),
 });
 
 json_object!(SessionContext {
@@ -99,7 +107,7 @@ json_object!(SessionContext {
     "webIdFederationData": web_id_federation_data if web_id_federation_data.is_some(),
     "attributes": attributes,
     "sourceIdentity": source_identity if source_identity.is_some(),
-});
+} without person);
 
 json_object!(SessionIssuer {
     "type": r#type,

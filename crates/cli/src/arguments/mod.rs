@@ -1,6 +1,7 @@
 //! Arguments that several commands share. They select a node, a Region or a key.
 
 pub mod certificate_file;
+pub mod person;
 pub mod provider;
 pub mod proxy;
 pub mod role;

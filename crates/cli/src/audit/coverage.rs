@@ -6,6 +6,7 @@ use keystead_terminal::output::escape_controls;
 use keystead_terminal::prompt::eprint_line;
 
 pub fn print_gaps(coverage: &Coverage) {
+    coverage.selections.iter().for_each(|sentence| eprint_line(&escape_controls(sentence)));
     coverage.sentences().iter().for_each(|sentence| eprint_line(&escape_controls(sentence)));
 }
 

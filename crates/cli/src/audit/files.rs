@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_audit_api::{Request, Search, Searched, THIRD_VERSION};
+use keystead_audit_api::{FOURTH_VERSION, Request, Search, Searched};
 use keystead_audit_store::{self as store, Holdings, LineSource, Page, Query, Store, Verifier};
 use serde_json::{Value, to_value};
 
 use super::alias_in_files;
+use super::people_in_files::PeopleInFiles;
 
 const STEP_TIME: Duration = Duration::from_secs(3600);
 
@@ -20,6 +21,7 @@ pub struct Files {
     pub verifier: Option<Verifier>,
     /// By the key of a filter, so that an alias is resolved once for all pages.
     alias_targets: BTreeMap<Option<String>, Vec<String>>,
+    people: PeopleInFiles,
 }
 
 impl Files {
@@ -41,6 +43,7 @@ impl Files {
             files: files.iter().map(open_file).collect::<Result<_>>()?,
             verifier: None,
             alias_targets: BTreeMap::new(),
+            people: PeopleInFiles::default(),
         })
     }
 
@@ -72,8 +75,11 @@ impl Files {
             let targets = alias_in_files::resolve(filter, |query| self.page(query, deadline))?;
             self.alias_targets.insert(filter.key.clone(), targets);
         }
+        let mut known = std::mem::take(&mut self.people);
+        let people = known.select(filter, |query| self.page(query, deadline))?;
+        self.people = known;
         let query = Query {
-            conditions: filter.conditions(self.alias_targets[&filter.key].clone()),
+            conditions: filter.conditions(self.alias_targets[&filter.key].clone(), &people),
             since,
             until,
             oldest_first,
@@ -81,7 +87,12 @@ impl Files {
             limit,
         };
         let page = self.page(&query, deadline)?;
-        Ok(Searched { page, version: THIRD_VERSION, ..Searched::default() })
+        Ok(Searched {
+            page,
+            version: FOURTH_VERSION,
+            selection: people.description(),
+            ..Searched::default()
+        })
     }
 
     fn page(&self, query: &Query, deadline: Instant) -> Result<Page> {

@@ -7,15 +7,19 @@ use keystead_config::parse_duration;
 use keystead_region::clock;
 use keystead_types::{AccountId, CredentialId, IpNetwork, UnixMillis};
 
+use crate::arguments::person::PERSON_HELP;
+
 #[derive(Args)]
 #[command(next_help_heading = "Filters")]
 pub struct FilterArguments {
     /// Key id, ARN or alias; an alias also stands for its present key.
     #[arg(long = "key", alias = "key-id", value_name = "KEY")]
     pub key_id: Option<String>,
-    /// ARN, name or unique id of a user or role; or a session, a service, an account id or `operator:NAME`.
+    /// ARN, name or unique id of a user or role; or a person, a session, a service, an account id or `operator:NAME`.
     #[arg(long)]
     principal: Option<String>,
+    #[arg(long, value_name = "NAME", help = PERSON_HELP)]
+    person: Option<String>,
     /// Operation, such as Decrypt; may be repeated.
     #[arg(long = "operation", value_name = "OPERATION", value_delimiter = ',')]
     operations: Vec<String>,
@@ -44,6 +48,7 @@ impl FilterArguments {
         let Self {
             key_id: key,
             principal,
+            person,
             operations,
             result,
             account,
@@ -67,6 +72,7 @@ impl FilterArguments {
             account,
             key,
             principal,
+            person,
             operations,
             result,
             access_key_id,

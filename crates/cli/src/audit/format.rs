@@ -2,9 +2,12 @@
 
 use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
+use keystead_review_api::credentials;
 use keystead_terminal::output::escape_controls;
-use keystead_types::UnixMillis;
+use keystead_types::{Person, UnixMillis};
 use serde_json::{Value, json};
+
+use crate::arguments::person::PERSON_COLUMN;
 
 pub const COLUMNS: [&str; 6] = ["Time", "Operation", "Result", "Principal", "Resource", "EventId"];
 const MAX_CELL_CHARS: usize = 160;
@@ -26,31 +29,40 @@ fn result<'a>(record: &'a Record<'_>) -> &'a str {
     if record.error_code.is_empty() { "Success" } else { &record.error_code }
 }
 
-/// Returns the cells of [`COLUMNS`].
-pub fn cells(line: &str) -> [String; 6] {
+/// Returns the cells of [`COLUMNS`], and then the person, if the record has one.
+pub fn cells(line: &str) -> Vec<String> {
     let record = Record::parse(line.as_bytes()).unwrap_or_default();
     // Leave out the part of an ARN that all resources of an account share.
     let names: Vec<_> =
         record.resources().map(|(_, name)| name.splitn(6, ':').nth(5).unwrap_or(name)).collect();
     let resource =
         if names.is_empty() { record.requested_key().to_owned() } else { names.join(", ") };
-    [
+    let texts = [
         &record.event_time,
         &record.event_name,
         result(&record),
         record.principal(),
         &resource,
         &record.event_id,
-    ]
-    .map(cell)
+    ];
+    let person = record.person().map(|person| person_cell(&person));
+    texts.into_iter().map(cell).chain(person).collect()
+}
+
+/// The cell is never cut, because two subjects may begin alike.
+pub fn person_cell(person: &Person) -> String {
+    escape_controls(&escape_invisible(&person.to_string()))
+}
+
+/// Returns a person as the member of a row: an object for JSON, or else a cell.
+pub fn person_value(person: Option<&Person>, is_json: bool) -> Value {
+    match is_json {
+        true => json!(person.cloned().map(credentials::Person::from)),
+        false => json!(person.map(person_cell)),
+    }
 }
 
 pub fn row(line: &str) -> Value {
-    Value::Object(
-        COLUMNS
-            .iter()
-            .zip(cells(line))
-            .map(|(name, text)| ((*name).to_owned(), json!(text)))
-            .collect(),
-    )
+    let columns = COLUMNS.into_iter().chain([PERSON_COLUMN]);
+    columns.zip(cells(line)).collect()
 }

@@ -7,6 +7,7 @@ pub mod filter;
 mod format;
 mod gaps;
 pub mod inventory;
+mod people_in_files;
 mod search;
 pub mod source;
 mod tail;

@@ -15,6 +15,7 @@ use super::coverage::{print_gaps, require_complete};
 use super::filter::{FilterArguments, TimeArguments};
 use super::format;
 use super::source::{FileArguments, SourceArguments};
+use crate::arguments::person::columns_with_person;
 
 #[derive(Args)]
 pub struct SearchArguments {
@@ -39,9 +40,12 @@ pub struct ExportArguments {
     /// Format of the export.
     #[arg(long = "output", alias = "format", value_enum, default_value_t = ExportFormat::Jsonl)]
     format: ExportFormat,
-    /// With --output csv: leave out the last column, which has the encryption context.
+    /// With --output csv: leave out the column that has the encryption context.
     #[arg(long)]
     without_context: bool,
+    /// With --output csv: add a last column with the verified person. A session's name is the caller's choice.
+    #[arg(long)]
+    with_person: bool,
     #[command(flatten)]
     filter: FilterArguments,
     #[command(flatten)]
@@ -101,10 +105,8 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
             "Of the records that could be read, none matches."
         }),
         OutputFormat::Table => {
-            output::print_table(
-                &format::COLUMNS,
-                &Vec::from_iter(lines.iter().map(|line| format::row(line))),
-            )?;
+            let rows = Vec::from_iter(lines.iter().map(|line| format::row(line)));
+            output::print_table(&columns_with_person(&format::COLUMNS, &rows), &rows)?;
         }
     }
     if end.has_more {
@@ -116,20 +118,20 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
 }
 
 pub async fn export(arguments: ExportArguments) -> Result<()> {
-    let ExportArguments { format, without_context, filter, time, source, files } = arguments;
+    let ExportArguments { format, without_context, with_person, filter, time, source, files } =
+        arguments;
     ensure!(
         !without_context || format == ExportFormat::Csv,
         "--without-context needs --output csv"
     );
+    ensure!(!with_person || format == ExportFormat::Csv, "--with-person needs --output csv");
+    let columns = csv::Columns { has_context: !without_context, has_person: with_person };
     let search = Search { oldest_first: true, ..time.into_search(filter_of(filter, &source))? };
     let (mut source, mut out) = (source.open(&files).await?, BufWriter::new(std::io::stdout()));
     match format {
         ExportFormat::Jsonl => {}
         ExportFormat::Cloudtrail => write!(out, "{{\"Records\":[")?,
-        ExportFormat::Csv if without_context => {
-            write!(out, "{}\r\n", csv::header_without_context())?
-        }
-        ExportFormat::Csv => write!(out, "{}\r\n", csv::HEADER)?,
+        ExportFormat::Csv => write!(out, "{}\r\n", columns.header())?,
     }
     let (has_id, mut has_found) = (search.filter.id.is_some(), false);
     let write = |line: &str| {
@@ -139,10 +141,7 @@ pub async fn export(arguments: ExportArguments) -> Result<()> {
             ExportFormat::Cloudtrail => {
                 write!(out, "{separator}\n{}", escape_invisible(line))
             }
-            ExportFormat::Csv if without_context => {
-                write!(out, "{}\r\n", csv::line_without_context(line))
-            }
-            ExportFormat::Csv => write!(out, "{}\r\n", csv::line(line)),
+            ExportFormat::Csv => write!(out, "{}\r\n", columns.line(line)),
         }?)
     };
     let end = client::search(&mut source, search, usize::MAX, write).await?;

@@ -13,12 +13,14 @@ use keystead_cluster_client::{Backend, Kms, version_use};
 use keystead_review_api::GetKeyDetails;
 use keystead_terminal::output;
 use keystead_terminal::prompt::eprint_line;
+use keystead_types::Person;
 use serde_json::{Value, json};
 
 use super::coverage::{print_gaps, require_complete};
 use super::filter::TimeArguments;
-use super::format::{cell, time};
+use super::format::{cell, person_cell, person_value, time};
 use super::source::Source;
+use crate::arguments::person::{PERSON_COLUMN, PERSON_HELP, columns_with_person};
 
 const CALLERS_BEFORE_DELETION: usize = 10;
 const COLUMNS: [&str; 7] =
@@ -29,11 +31,22 @@ const VERSION_COLUMNS: [&str; 5] = ["Version", "Retired", "Uses", "LastUsed", "P
 pub struct UsageArguments {
     /// Key id, ARN or alias; the id or ARN also of a deleted key.
     key: String,
+    #[arg(long, value_name = "NAME", help = PERSON_HELP)]
+    person: Option<String>,
     /// Read every record, which is slow. Without it, the answer says so if it has rounded to whole days, and may lack session names.
     #[arg(long)]
     from_records: bool,
     #[command(flatten)]
     time: TimeArguments,
+}
+
+/// Whom one row is about.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct User {
+    principal: String,
+    account: String,
+    via: String,
+    person: Option<Person>,
 }
 
 #[derive(Default)]
@@ -47,11 +60,17 @@ struct Usage {
 pub async fn run(
     client: Client,
     json: bool,
-    UsageArguments { key, from_records, time }: UsageArguments,
+    UsageArguments { key, person, from_records, time }: UsageArguments,
 ) -> Result<()> {
     let Search { since, until, .. } = time.into_search(Filter::default())?;
-    let query =
-        UsageQuery { key, since, until, ignores_counts: from_records, max_records: usize::MAX };
+    let query = UsageQuery {
+        key,
+        person,
+        since,
+        until,
+        ignores_counts: from_records,
+        max_records: usize::MAX,
+    };
     let (mut source, key) = (Source::Account(client.clone()), cell(&query.key));
     let found = key_usage(&mut source, &query).await?;
     let rows =
@@ -70,14 +89,15 @@ pub async fn run(
         found.coverage.add_to(&mut answer);
         output::print_line(&escape_invisible(&serde_json::to_string_pretty(&answer)?))?;
     } else if !rows.is_empty() {
-        output::print_table(&COLUMNS, &rows)?;
+        output::print_table(&columns_with_person(&COLUMNS, &rows), &rows)?;
         let used = Vec::from_iter(versions.into_iter().filter(|row| row["Uses"] != 0));
         if !used.is_empty() {
             output::print_line("\nVersions in use, without encryption:")?;
             output::print_table(&VERSION_COLUMNS, &used)?;
         }
     } else if found.coverage.is_whole() {
-        eprint_line(&format!("The audit trail of this account has no use of {key}."));
+        let by_person = if query.person.is_some() { " by this person" } else { "" };
+        eprint_line(&format!("The audit trail of this account has no use of {key}{by_person}."));
     } else {
         eprint_line(&format!(
             "It is not known whether {key} was used. It could have been in these gaps:"
@@ -124,15 +144,15 @@ async fn version_rows(client: Client, key: &str, found: &KeyUsage) -> Vec<Value>
 /// Returns what a person should know before a deletion: the latest callers, and the gaps.
 pub async fn notes_before_deletion(client: &Client, key: &str) -> Result<Vec<String>> {
     let found = key_usage(&mut Source::Account(client.clone()), &UsageQuery::quick(key)).await?;
-    let mut notes =
-        Vec::from_iter(by_caller(&found).into_iter().filter_map(|([principal, ..], usage)| {
-            let (uses, last) = (usage.operations.values().sum::<u64>(), time(usage.last_used)?);
-            Some(format!(
-                "  {}: {uses} {}, the last at {last}",
-                cell(&principal),
-                if uses == 1 { "use" } else { "uses" }
-            ))
-        }));
+    let mut notes = Vec::from_iter(by_caller(&found).into_iter().filter_map(|(user, usage)| {
+        let (uses, last) = (usage.operations.values().sum::<u64>(), time(usage.last_used)?);
+        Some(format!(
+            "  {}{}: {uses} {}, the last at {last}",
+            cell(&user.principal),
+            user.person.map(|one| format!(", as {}", person_cell(&one))).unwrap_or_default(),
+            if uses == 1 { "use" } else { "uses" }
+        ))
+    }));
     if notes.len() > CALLERS_BEFORE_DELETION {
         let more = notes.drain(CALLERS_BEFORE_DELETION..).count();
         notes.push(format!("  and {more} more; `keystead key usage` lists them"));
@@ -142,13 +162,12 @@ pub async fn notes_before_deletion(client: &Client, key: &str) -> Result<Vec<Str
     Ok(notes)
 }
 
-/// Sums the counts by principal, account and service. The latest caller comes first.
-fn by_caller(found: &KeyUsage) -> Vec<([String; 3], Usage)> {
+/// Sums the counts by user. The latest one comes first.
+fn by_caller(found: &KeyUsage) -> Vec<(User, Usage)> {
     let mut callers: BTreeMap<_, Usage> = BTreeMap::new();
     for (caller, count) in &found.usage.callers {
-        let usage = callers
-            .entry([&caller.principal, &caller.account, &caller.via].map(String::clone))
-            .or_default();
+        let Caller { principal, account, via, person, .. } = caller.clone();
+        let usage = callers.entry(User { principal, account, via, person }).or_default();
         if caller.error.is_empty() {
             *usage.operations.entry(caller.operation.clone()).or_default() += count.calls;
             usage.last_used = usage.last_used.max(count.last);
@@ -183,9 +202,9 @@ async fn require_known(source: &mut Source, key: &str) -> Result<()> {
     Ok(())
 }
 
-fn row([principal, account, via]: &[String; 3], usage: &Usage, json: bool) -> Value {
+fn row(User { principal, account, via, person }: &User, usage: &Usage, json: bool) -> Value {
     let counts = usage.operations.iter().map(|(name, count)| format!("{name} {count}"));
-    json!({
+    let mut row = json!({
         "Principal": if json { principal.clone() } else { cell(principal) },
         "Account": account,
         "Via": Some(via).filter(|via| !via.is_empty()),
@@ -193,5 +212,9 @@ fn row([principal, account, via]: &[String; 3], usage: &Usage, json: bool) -> Va
         "Failed": usage.failed,
         "LastUsed": time(usage.last_used),
         "Operations": if json { json!(usage.operations) } else { counts.collect() },
-    })
+    });
+    if person.is_some() {
+        row[PERSON_COLUMN] = person_value(person.as_ref(), json);
+    }
+    row
 }

@@ -35,6 +35,7 @@ pub const WITHOUT_CHANGE: &[&str] = &[
     "console serve",
     "credentials exchange",
     "credentials list",
+    "credentials people",
     "credentials renew",
     "credentials token",
     "decrypt",

@@ -5,18 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
 use keystead_audit_client::{Coverage, next_page};
+use keystead_audit_store::Record;
 use keystead_aws_client::{json_string_field, now};
 use keystead_cluster_client::AccountTrail;
 use keystead_cluster_client::words::Name;
 use keystead_policy::action;
 use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
-use keystead_types::{IpNetwork, UnixMillis};
+use keystead_types::{IpNetwork, Person, UnixMillis};
 use serde_json::Value;
 
 use super::visit::{Outcome, Verification, Visit};
 use crate::form::{Form, key_link};
 use crate::problem::Problem;
-use crate::record::{explanation_link, identities_of, key_of, person_of, principal_of, time_of};
+use crate::record::{
+    explanation_link, identities_of, key_of, principal_of, session_name_of, time_of,
+};
 use crate::text::{KeyName, Time};
 
 const PAGE_ROWS: usize = 50;
@@ -43,6 +46,8 @@ struct AuditPage<'a> {
     key_names: BTreeMap<String, String>,
     next: Option<String>,
     warnings: Vec<String>,
+    /// Whom a name in the form has selected.
+    selections: BTreeSet<String>,
     is_operator: bool,
     verification: Option<Verification>,
 }
@@ -59,7 +64,8 @@ impl AuditPage<'_> {
 struct Row {
     time: u64,
     principal: String,
-    person: Option<String>,
+    person: Option<Person>,
+    session_name: Option<String>,
     operation: String,
     key: Option<String>,
     /// What a record of IAM or STS is about.
@@ -70,11 +76,12 @@ struct Row {
 }
 
 impl Row {
-    fn new(record: &Value) -> Self {
+    fn new(record: &Value, line: &str) -> Self {
         Self {
             time: time_of(record).unwrap_or_default(),
             principal: principal_of(record),
-            person: person_of(record),
+            person: Record::parse(line.as_bytes()).and_then(|record| record.person()),
+            session_name: session_name_of(record),
             operation: json_string_field(record, "eventName").to_owned(),
             key: key_of(record).map(str::to_owned),
             identities: identities_of(record),
@@ -95,7 +102,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
         for found in &searched.page.records {
             let record: Value = serde_json::from_str(&found.line).unwrap_or_default();
             if !is_look_of_console(&record) || !search.filter.operations.is_empty() {
-                rows.push(Row::new(&record));
+                rows.push(Row::new(&record, &found.line));
             }
             if rows.len() == PAGE_ROWS {
                 search.after = Some(found.cursor);
@@ -120,6 +127,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
         key_names,
         next: search.after.map(|cursor| form.link_with("audit", "after", &cursor.to_string())),
         warnings: coverage.sentences(),
+        selections: coverage.selections,
         is_operator: visit.backend.operator.is_some(),
         verification: visit.site.verification.lock().clone(),
     };
@@ -145,6 +153,7 @@ pub(super) fn read_search(form: &Form) -> Result<Search, Problem> {
         access_key_id: given("access-key"),
         key: given("key"),
         principal: given("principal"),
+        person: given("person"),
         operations: Vec::from_iter(given("operation").map(|name| name.operation().to_owned())),
         result: given("result"),
         ..Filter::default()

@@ -13,6 +13,7 @@ use crate::text::Time;
 #[template(path = "credentials.html")]
 struct CredentialsPage<'a> {
     user: &'a str,
+    person: &'a str,
     kind: &'a str,
     page: CredentialPage,
     next: Option<String>,
@@ -37,6 +38,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Outcome {
     let form = &visit.form;
     let input = ListCredentials {
         user: form.given("user"),
+        person: form.given("person"),
         kind: form.given("kind"),
         marker: form.trimmed("after"),
     };
@@ -44,5 +46,8 @@ pub(super) async fn list(visit: &Visit<'_>) -> Outcome {
     let next =
         page.next_marker.as_ref().map(|marker| form.link_with("credentials", "after", marker));
     let (user, kind) = (form.get("user"), form.get("kind"));
-    visit.show("Credentials", &CredentialsPage { user, kind, page, next })
+    visit.show(
+        "Credentials",
+        &CredentialsPage { user, person: form.get("person"), kind, page, next },
+    )
 }

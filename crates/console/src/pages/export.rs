@@ -3,7 +3,7 @@
 use anyhow::Result;
 use keystead_audit_api::Search;
 use keystead_audit_client::{Coverage, csv, next_page};
-use keystead_audit_store::escape_invisible;
+use keystead_audit_store::{Record, escape_invisible};
 use keystead_aws_client::now;
 use keystead_cluster_client::{AccountTrail, Backend};
 use keystead_policy::action;
@@ -72,9 +72,12 @@ impl Export {
             .sentences()
             .into_iter()
             .map(|gap| format!("Records may be missing: {gap}"));
-        let mut rows = vec![csv::HEADER.to_owned()];
-        rows.extend(self.lines.iter().map(|line| csv::line(line)));
-        rows.extend(gaps.chain(self.cut_note()).map(|note| csv::note(&note)));
+        let names_person = |line: &String| Record::parse(line.as_bytes())?.person();
+        let has_person = self.lines.iter().any(|line| names_person(line).is_some());
+        let columns = csv::Columns { has_context: true, has_person };
+        let mut rows = vec![columns.header()];
+        rows.extend(self.lines.iter().map(|line| columns.line(line)));
+        rows.extend(gaps.chain(self.cut_note()).map(|note| columns.note(&note)));
         rows.join("\r\n") + "\r\n"
     }
 

@@ -178,6 +178,7 @@ impl AssumeRoleCall<'_> {
             // Inherit the OIDC identity, so that deleting its provider revokes this session too.
             oidc_provider: from.and_then(|session| session.oidc_provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
+            person_name: from.map(|session| session.person_name.clone()).unwrap_or_default(),
             inline_policy: inline_policy(self.policy)?,
             managed_policies: managed_policies(&self.call.view, self.policy_arns, role.account)?,
             tags: self.tags.clone(),

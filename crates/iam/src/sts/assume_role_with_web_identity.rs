@@ -77,14 +77,9 @@ fn respond(
     }
     let at = WebIdentityContext { region: call.region, view: &call.view, request: call.request };
     let identity = WebIdentity::verify(&at, &web_identity_token.unwrap_or_default(), arn.account)?;
-    audit_identity::set_web_identity(
-        event,
-        &identity.provider.arn(),
-        &identity.audience,
-        &identity.claims.subject,
-    );
+    audit_identity::set_web_identity(event, &identity);
     // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
-    call.region.throttle.charge_sign_in(arn.account, identity.person())?;
+    call.region.throttle.charge_sign_in(arn.account, identity.issuer_and_subject())?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     // The claim wins, so that people cannot choose their name. Another name in the request is no
     // error, because SDKs make one up.
@@ -102,6 +97,7 @@ fn respond(
     event.add_role(arn.account, &arn);
     let packed_policy_size = packed_policy_percent(&session)?;
     let issued = issue_credentials(call.region, &session, minimum_session_token_size)?;
+    identity.record_sign_in(&at, &principal);
     let output = sts::AssumeRoleWithWebIdentityResponse {
         credentials: Some(issued.credentials),
         session_token_size: issued.token_size,

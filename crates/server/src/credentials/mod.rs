@@ -1,6 +1,11 @@
 //! Lists and revokes credentials of every kind, for an account's caller or for an operator.
 
+mod administrators;
+mod evidence;
 mod list;
+mod people;
+mod remaining_access;
+mod report;
 mod request;
 mod revocation;
 mod rights;
@@ -9,12 +14,12 @@ mod signed_api;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::Parameters;
 use keystead_region::region::RegionServer;
-use keystead_region::use_source::UseGaps;
 use keystead_state::View;
 use keystead_state::proto::command::Operation;
 use keystead_types::{AccountId, CredentialId};
 use serde::Serialize;
 
+pub use evidence::Evidence;
 pub use request::Request;
 use rights::Rights;
 
@@ -56,17 +61,18 @@ impl<'a> Call<'a> {
         Self { region, view, account, own_id, rights: None }
     }
 
-    pub fn answer(mut self, request: &Request, gaps: &UseGaps) -> Result<Answer, Error> {
+    pub fn answer(mut self, request: &Request, evidence: &Evidence) -> Result<Answer, Error> {
         if let Some(account) = self.account.filter(|account| self.view.account(*account).is_none())
         {
             return Err(not_found(format!("There is no account {account}.")));
         }
         match request {
-            Request::List(filter) => Answer::new(&self.list(filter, gaps)?),
-            Request::Preview(target) => {
-                Ok(Answer { change: None, recorded: None, ..self.revoke(target)? })
+            Request::List(filter) => Answer::new(&self.list(filter, &evidence.gaps)?),
+            Request::People(filter) => Answer::new(&self.list_people(filter, &evidence.gaps)?),
+            Request::Preview(revocation) => {
+                Ok(Answer { change: None, recorded: None, ..self.revoke(revocation, evidence)? })
             }
-            Request::Revoke(target) => self.revoke(target),
+            Request::Revoke(revocation) => self.revoke(revocation, evidence),
             Request::Readmit(person) => self.readmit(person),
         }
     }

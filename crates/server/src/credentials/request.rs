@@ -7,58 +7,74 @@ use keystead_api::Error;
 use keystead_audit::Parameters;
 use keystead_crypto::digest::sha256;
 use keystead_net::certificate_facts::CertificateFacts;
+use keystead_net::client_certificate::{CertIdentity, parse_identity};
 use keystead_review_api::credentials::{self as api, Operation};
-use keystead_state::proto;
-use keystead_types::{CredentialId, CredentialKind, Issuer, UserName};
+use keystead_types::{AccountId, CredentialId, CredentialKind, Issuer, PersonChoice, UserName};
 
 use super::invalid;
 
 pub(super) const MAX_BODY_KIB: usize = 64;
-/// The limit of OpenID Connect.
-const MAX_SUBJECT_CHARACTERS: usize = 255;
+const MAX_SPARED: usize = 100;
 const SECRET_ACCESS_KEY_LENGTH: usize = 40;
 
 pub enum Request {
     List(Filter),
-    Preview(Target),
-    Revoke(Target),
-    Readmit(Person),
+    People(PeopleFilter),
+    Preview(Revocation),
+    Revoke(Revocation),
+    Readmit(PersonChoice),
 }
 
 pub struct Filter {
     pub user: Option<UserName>,
+    pub person: Option<PersonChoice>,
     pub kind: Option<CredentialKind>,
     pub marker: String,
 }
 
-pub enum Target {
-    Credential {
-        id: CredentialId,
-        with_descendants: bool,
-        with_sessions: bool,
-        if_exists: bool,
-        /// Empty unless the request has the whole certificate.
-        public_key_sha256: Vec<u8>,
-    },
-    User(UserName),
-    Person(Person),
+pub struct PeopleFilter {
+    pub person: Option<PersonChoice>,
+    pub marker: String,
 }
 
-pub struct Person {
-    pub issuer: Issuer,
-    pub subject: String,
+pub struct Revocation {
+    pub target: Target,
+    pub spare: Vec<CredentialId>,
+}
+
+pub enum Target {
+    Credential(CredentialTarget),
+    User(UserName),
+    Person(PersonChoice),
+}
+
+pub struct CredentialTarget {
+    pub id: CredentialId,
+    pub with_descendants: bool,
+    pub with_sessions: bool,
+    pub if_exists: bool,
+    /// Present if the request has the whole certificate.
+    pub certificate: Option<GivenCertificate>,
+}
+
+pub struct GivenCertificate {
+    pub public_key_sha256: [u8; 32],
+    /// The account of the user or the role that it names, if any.
+    pub account: Option<AccountId>,
 }
 
 impl Request {
     pub fn read(operation: &str, body: &[u8]) -> Result<Self, Fault> {
         Ok(match operation {
             api::ListCredentials::NAME => Self::List(Filter::read(decode(body)?)?),
-            api::PreviewRevocation::NAME => Self::Preview(Target::read(decode(body)?)?),
-            api::RevokeCredentials::NAME => Self::Revoke(Target::read(decode(body)?)?),
-            api::ReadmitPerson::NAME => {
-                let api::ReadmitPerson { issuer, subject } = decode(body)?;
-                Self::Readmit(Person::read(&issuer, subject)?)
+            api::ListPeople::NAME => {
+                let api::ListPeople { person, marker } = decode(body)?;
+                let person = person.as_deref().map(parse_person).transpose()?;
+                Self::People(PeopleFilter { person, marker })
             }
+            api::PreviewRevocation::NAME => Self::Preview(Revocation::read(decode(body)?)?),
+            api::RevokeCredentials::NAME => Self::Revoke(Revocation::read(decode(body)?)?),
+            api::ReadmitPerson::NAME => Self::Readmit(read_readmission(decode(body)?)?),
             _ => {
                 return Err(Fault::new("UnknownOperationException", "There is no such operation."));
             }
@@ -68,6 +84,7 @@ impl Request {
     pub fn name(&self) -> &'static str {
         match self {
             Self::List(_) => api::ListCredentials::NAME,
+            Self::People(_) => api::ListPeople::NAME,
             Self::Preview(_) => api::PreviewRevocation::NAME,
             Self::Revoke(_) => api::RevokeCredentials::NAME,
             Self::Readmit(_) => api::ReadmitPerson::NAME,
@@ -78,33 +95,39 @@ impl Request {
         matches!(self, Self::Revoke(_) | Self::Readmit(_))
     }
 
-    /// Whether the answer depends on uses or certificates that only other members have seen.
-    pub fn needs_other_members(&self) -> bool {
+    /// Whether the answer depends on uses, certificates or sign-ins that only other members have seen.
+    pub(super) fn needs_other_members(&self) -> bool {
         match self {
-            Self::List(filter) => filter.marker.is_empty(),
-            Self::Preview(target) | Self::Revoke(target) => match target {
-                Target::Credential { id, .. } => id.fingerprint().is_some(),
-                Target::User(_) => true,
-                Target::Person(_) => false,
+            Self::List(Filter { marker, .. }) | Self::People(PeopleFilter { marker, .. }) => {
+                marker.is_empty()
+            }
+            Self::Preview(revocation) | Self::Revoke(revocation) => match &revocation.target {
+                // A plan shows which descendants are in use.
+                Target::Credential(target) => {
+                    target.id.fingerprint().is_some()
+                        || (target.with_descendants && !self.is_change())
+                }
+                Target::User(_) | Target::Person(_) => true,
             },
-            Self::Readmit(_) => false,
+            Self::Readmit(choice) => matches!(choice, PersonChoice::Name(_)),
         }
+    }
+
+    /// Returns the id of the session or the token that the request revokes.
+    pub(super) fn session_id(&self) -> Option<&CredentialId> {
+        let (Self::Preview(revocation) | Self::Revoke(revocation)) = self else { return None };
+        let Target::Credential(target) = &revocation.target else { return None };
+        target.id.is_temporary().then_some(&target.id)
     }
 
     pub fn parameters(&self) -> Parameters {
         match self {
-            Self::List(Filter { user, kind, .. }) => Parameters::new()
+            Self::List(Filter { user, person, kind, .. }) => choice_parameters(person.as_ref())
                 .text("userName", &user.as_ref().map(ToString::to_string))
                 .text("kind", &kind.as_ref().map(ToString::to_string)),
-            Self::Preview(target) | Self::Revoke(target) => match target {
-                Target::Credential { id, with_descendants, with_sessions, .. } => Parameters::new()
-                    .text_if_any("credentialId", id.as_str())
-                    .flag("withDescendants", Some(*with_descendants))
-                    .flag("withSessions", with_sessions.then_some(true)),
-                Target::User(name) => Parameters::new().text_if_any("userName", name.as_str()),
-                Target::Person(person) => person.parameters(),
-            },
-            Self::Readmit(person) => person.parameters(),
+            Self::People(filter) => choice_parameters(filter.person.as_ref()),
+            Self::Preview(revocation) | Self::Revoke(revocation) => revocation.parameters(),
+            Self::Readmit(choice) => choice_parameters(Some(choice)),
         }
     }
 }
@@ -113,18 +136,32 @@ fn decode<O: Operation>(body: &[u8]) -> Result<O, Fault> {
     json_service::decode(body, MAX_BODY_KIB)
 }
 
+fn choice_parameters(choice: Option<&PersonChoice>) -> Parameters {
+    match choice {
+        None => Parameters::new(),
+        Some(PersonChoice::Name(name)) => Parameters::new().text_if_any("person", name),
+        Some(PersonChoice::Subject(issuer, subject)) => {
+            Parameters::new().text_if_any("issuer", &issuer.url()).text_if_any("subject", subject)
+        }
+    }
+}
+
 impl Filter {
     fn read(input: api::ListCredentials) -> Result<Self, Error> {
+        if input.user.is_some() && input.person.is_some() {
+            return Err(invalid("Give User or Person, and not both."));
+        }
         let kind = input.kind.map(|kind| kind.parse::<CredentialKind>()).transpose();
         Ok(Self {
             user: input.user.as_deref().map(parse_user).transpose()?,
+            person: input.person.as_deref().map(parse_person).transpose()?,
             kind: kind.map_err(|_| invalid("There is no such kind of credential."))?,
             marker: input.marker,
         })
     }
 }
 
-impl Target {
+impl Revocation {
     fn read(input: api::RevokeCredentials) -> Result<Self, Error> {
         let api::RevokeCredentials {
             id,
@@ -135,6 +172,8 @@ impl Target {
             user,
             issuer,
             subject,
+            person,
+            spare,
         } = input;
         if if_exists && id.is_none() {
             return Err(invalid("IfExists needs Id."));
@@ -143,60 +182,90 @@ impl Target {
         if with_sessions && !id.as_deref().is_some_and(is_session) {
             return Err(invalid("WithSessions needs the Id of a session."));
         }
-        match (id, certificate, user, issuer, subject) {
-            (Some(id), None, None, None, None) => Ok(Self::Credential {
-                id: parse_id(id.trim())?,
-                with_descendants,
-                with_sessions,
-                if_exists,
-                public_key_sha256: Vec::new(),
-            }),
-            (None, Some(certificate), None, None, None) => {
-                let der = STANDARD.decode(certificate).unwrap_or_default();
-                let facts = CertificateFacts::parse(&der)
-                    .ok_or_else(|| invalid("Certificate is no X.509 certificate."))?;
-                let id = CredentialId::of_certificate(&sha256(&der));
-                let public_key_sha256 = sha256(&facts.public_key).to_vec();
-                Ok(Self::Credential {
-                    id,
-                    with_descendants,
-                    with_sessions,
-                    if_exists,
-                    public_key_sha256,
-                })
-            }
-            (None, None, Some(user), None, None) => parse_user(&user).map(Self::User),
-            (None, None, None, Some(issuer), Some(subject)) => {
-                Person::read(&issuer, subject).map(Self::Person)
-            }
-            _ => Err(invalid("Give one of Id, Certificate and User, or else Issuer and Subject.")),
-        }
-    }
-}
-
-impl Person {
-    fn read(issuer: &str, subject: String) -> Result<Self, Error> {
-        // IAM and the audit trail show an issuer without its scheme.
-        let issuer = Issuer::from_url(issuer).or_else(|_| issuer.parse());
-        let issuer =
-            issuer.map_err(|_| invalid("The issuer must be the provider's https:// URL."))?;
-        if !(1..=MAX_SUBJECT_CHARACTERS).contains(&subject.chars().count()) {
+        if spare.len() > MAX_SPARED {
             return Err(invalid(format!(
-                "A subject has 1 to {MAX_SUBJECT_CHARACTERS} characters."
+                "A revocation can name {MAX_SPARED} credentials to spare."
             )));
         }
-        Ok(Self { issuer, subject })
-    }
-
-    pub fn to_proto(&self) -> proto::Person {
-        proto::Person { issuer: self.issuer.to_string(), subject: self.subject.clone() }
+        let credential = |id, certificate| {
+            let target =
+                CredentialTarget { id, with_descendants, with_sessions, if_exists, certificate };
+            Target::Credential(target)
+        };
+        let target = match (id, certificate, user, person, issuer, subject) {
+            (Some(id), None, None, None, None, None) => credential(parse_id(id.trim())?, None),
+            (None, Some(base64), None, None, None, None) => {
+                let der = STANDARD.decode(base64).unwrap_or_default();
+                let id = CredentialId::of_certificate(&sha256(&der));
+                credential(id, Some(GivenCertificate::read(&der)?))
+            }
+            (None, None, Some(user), None, None, None) => Target::User(parse_user(&user)?),
+            (None, None, None, Some(person), None, None) => Target::Person(parse_person(&person)?),
+            (None, None, None, None, Some(issuer), Some(subject)) => {
+                Target::Person(parse_subject(&issuer, subject)?)
+            }
+            _ => {
+                return Err(invalid(
+                    "Give one of Id, Certificate, User and Person, or else Issuer and Subject.",
+                ));
+            }
+        };
+        let spare = spare.iter().map(|id| parse_id(id.trim())).collect::<Result<_, _>>()?;
+        Ok(Self { target, spare })
     }
 
     fn parameters(&self) -> Parameters {
-        Parameters::new()
-            .text_if_any("issuer", &self.issuer.url())
-            .text_if_any("subject", &self.subject)
+        let parameters = match &self.target {
+            Target::Credential(target) => Parameters::new()
+                .text_if_any("credentialId", target.id.as_str())
+                .flag("withDescendants", Some(target.with_descendants))
+                .flag("withSessions", target.with_sessions.then_some(true)),
+            Target::User(name) => Parameters::new().text_if_any("userName", name.as_str()),
+            Target::Person(choice) => choice_parameters(Some(choice)),
+        };
+        if self.spare.is_empty() {
+            return parameters;
+        }
+        parameters.text_list("spare", &Vec::from_iter(self.spare.iter().map(ToString::to_string)))
     }
+}
+
+impl GivenCertificate {
+    fn read(der: &[u8]) -> Result<Self, Error> {
+        let facts = CertificateFacts::parse(der)
+            .ok_or_else(|| invalid("Certificate is no X.509 certificate."))?;
+        let account = match parse_identity(&facts.der) {
+            Some(CertIdentity::Principal(named)) => Some(named.account()),
+            Some(CertIdentity::Role(named)) => Some(named.role.account),
+            Some(CertIdentity::Workload { .. }) | None => None,
+        };
+        Ok(Self { public_key_sha256: sha256(&facts.public_key), account })
+    }
+}
+
+fn read_readmission(input: api::ReadmitPerson) -> Result<PersonChoice, Error> {
+    match input.person {
+        None => parse_subject(&input.issuer, input.subject),
+        Some(person) if input.issuer.is_empty() && input.subject.is_empty() => {
+            parse_person(&person)
+        }
+        Some(_) => Err(invalid("Give Person, or else Issuer and Subject.")),
+    }
+}
+
+fn parse_person(text: &str) -> Result<PersonChoice, Error> {
+    PersonChoice::parse(text).map_err(invalid)
+}
+
+fn parse_subject(issuer: &str, subject: String) -> Result<PersonChoice, Error> {
+    // IAM and the audit trail show an issuer without its scheme.
+    let issuer = Issuer::from_url(issuer).or_else(|_| issuer.parse());
+    let issuer = issuer.map_err(|_| invalid("The issuer must be the provider's https:// URL."))?;
+    let limit = PersonChoice::MAX_SUBJECT_CHARACTERS;
+    if !(1..=limit).contains(&subject.chars().count()) {
+        return Err(invalid(format!("A subject has 1 to {limit} characters.")));
+    }
+    Ok(PersonChoice::Subject(issuer, subject))
 }
 
 fn parse_user(name: &str) -> Result<UserName, Error> {

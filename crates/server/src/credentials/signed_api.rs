@@ -11,16 +11,16 @@ use keystead_access::context::RequestContext;
 use keystead_access::json_service::{self, Fault};
 use keystead_access::pipeline;
 use keystead_access::planned_request::{Plan, PlannedRequest};
+use keystead_access::resource::Resource;
 use keystead_api::{Error, Wire, messages};
 use keystead_region::throttle::Class;
-use keystead_region::use_source::UseGaps;
 use keystead_review_api::credentials::{self as api, EVENT_SOURCE};
 use keystead_state::proto::command::Operation;
 use tokio::task::block_in_place;
 
 use super::request::MAX_BODY_KIB;
-use super::rights::Rights;
-use super::{Call, Request, denied};
+use super::rights::{REVOKE, Rights};
+use super::{Call, Evidence, Request, denied};
 use crate::served_region::ServedRegion;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,13 +45,14 @@ impl ServedRegion {
                 return Err(pipeline::reject(audit, context, event, fault).await);
             }
         };
-        let gaps = match request.needs_other_members() {
-            true => self.ask_other_members(context).await,
-            false => Ok(UseGaps::default()),
+        let evidence = match request.needs_other_members() || request.session_id().is_some() {
+            true => self.gather_evidence_for_caller(context, &request).await,
+            false => Ok(Evidence::default()),
         };
         let plan: Plan<'_, Bytes, Error> = &|caller, view, event| {
             event.set_parameters(request.parameters());
-            let (principal, gaps) = (&caller.principal, gaps.as_ref().map_err(Error::clone)?);
+            let principal = &caller.principal;
+            let evidence = evidence.as_ref().map_err(Error::clone)?;
             if principal.service().is_some() {
                 return Err(denied("Only operators manage the credentials of a service."));
             }
@@ -66,13 +67,14 @@ impl ServedRegion {
                 let authoriser = Authoriser::new(principal, inputs);
                 let rights = Some(Rights { caller, authoriser, event: &mut *event });
                 let (account, own_id) = (Some(principal.account()), caller.credential_id());
-                Call { region, view, account, own_id, rights }.answer(&request, gaps)
+                Call { region, view, account, own_id, rights }.answer(&request, evidence)
             })?;
             event.response_elements = answer.recorded;
             Ok((answer.change.map(to_change).transpose()?, answer.json.into()))
         };
         let (source, name, is_read_only) = (EVENT_SOURCE, request.name(), !request.is_change());
-        let quota = if matches!(request, Request::List(_)) { Class::Lists } else { Class::Iam };
+        let is_list = matches!(request, Request::List(_) | Request::People(_));
+        let quota = if is_list { Class::Lists } else { Class::Iam };
         let planned = PlannedRequest { region, audit, context, source, name, quota, is_read_only };
         Ok(planned.run(plan).await?)
     }
@@ -84,6 +86,7 @@ impl ServedRegion {
         }
         let operations = [
             describe::<api::ListCredentials>(),
+            describe::<api::ListPeople>(),
             describe::<api::PreviewRevocation>(),
             describe::<api::RevokeCredentials>(),
             describe::<api::ReadmitPerson>(),
@@ -98,11 +101,28 @@ impl ServedRegion {
     }
 
     /// This comes before the request's own View, so it must keep strangers out by itself.
-    async fn ask_other_members(&self, context: &RequestContext) -> Result<UseGaps, Error> {
+    async fn gather_evidence_for_caller(
+        &self,
+        context: &RequestContext,
+        request: &Request,
+    ) -> Result<Evidence, Error> {
         let view = self.server.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let account = authenticate(context, &self.server, &view, "kms")?.principal.account();
+        let caller = authenticate(context, &self.server, &view, "kms")?;
+        let account = caller.principal.account();
         let _admitted = self.server.throttle.admit(account)?;
-        Ok(self.server.learn_certificates().await)
+        let inputs = ConditionInputs {
+            view: &view,
+            region: self.server.name(),
+            principal: Some(&caller.principal),
+            session: caller.session.as_deref(),
+            source: RequestSource::Request(context),
+        };
+        // A session that ends itself needs no search to be found.
+        let is_own_session = request.session_id() == caller.credential_id().as_ref();
+        let may_search = !is_own_session
+            && Authoriser::new(&caller.principal, inputs)
+                .allows(&Resource::whole_account(REVOKE, account));
+        Ok(self.gather_evidence(request, Some(account), may_search).await)
     }
 }
 

@@ -77,8 +77,8 @@ impl Handler<'_> {
         let identity = WebIdentity::verify(&context, &input.web_identity_token, account)
             .map_err(|refused| refuse_token(refused, account, request.now(view)))?;
         let (provider, subject) = (identity.provider, &identity.claims.subject);
-        audit_identity::set_web_identity(event, &provider.arn(), &identity.audience, subject);
-        region.throttle.charge_sign_in(account, identity.person())?;
+        audit_identity::set_web_identity(event, &identity);
+        region.throttle.charge_sign_in(account, identity.issuer_and_subject())?;
         let _admitted = region.throttle.admit(account)?;
         if view.is_person_revoked(account, &provider.issuer, subject) {
             let text = format!("The subject {subject:?} is revoked in account {account}.");
@@ -88,7 +88,7 @@ impl Handler<'_> {
             let text = "The provider's sign-in is from before the subject was revoked.";
             return Err(refusal(SignInRefusal::SignInPredatesRevocation, text));
         }
-        let _turn = TURNS.take_for_person(account, identity.person()).await?;
+        let _turn = TURNS.take_for_person(account, identity.issuer_and_subject()).await?;
         let roles = block_in_place(|| assumable_roles(&context, &identity, &session_name))?;
         Ok(AssumableRoles { roles, region: region.name().to_string(), now: request.arrived_at.0 })
     }

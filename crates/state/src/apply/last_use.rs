@@ -2,7 +2,7 @@
 
 use keystead_types::UnixMillis;
 
-use super::{OpResult, done, origins};
+use super::{OpResult, done, origins, people};
 use crate::limits::KEY_USES_PER_COMMAND;
 use crate::model::{IdentityUse, KeyUse};
 use crate::proto::{self, Reason};
@@ -30,6 +30,11 @@ pub(super) fn record_last_uses(next: &mut Transition<'_>, op: &proto::RecordKeyU
     }
     for certificate in op.identities.iter().flat_map(|reported| &reported.certificate) {
         origins::learn_certificate(next, certificate);
+    }
+    for reported in &op.identities {
+        if let Some(sign_in) = &reported.sign_in {
+            people::record_sign_in(next, sign_in, UnixMillis(reported.at_ms).min(latest));
+        }
     }
     for reported in op.identities.iter().map(IdentityUse::from_record) {
         let reported = IdentityUse { used_at: reported.used_at.min(latest), ..reported };

@@ -21,6 +21,7 @@ mod minimum_versions;
 mod mounts;
 mod operators;
 mod origins;
+mod people;
 mod policies;
 mod regions;
 mod renewal;
@@ -213,7 +214,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::UseApproval(op) => operators::use_approval(next, op),
         Operation::CancelApproval(op) => operators::cancel_approval(next, op),
         Operation::ChangeRenewal(op) => renewal::change(next, op),
-        Operation::CreateToken(op) => tokens::create(next, op),
+        Operation::CreateToken(op) => tokens::create(next, command, op),
         Operation::RenewToken(op) => tokens::renew(next, op),
         Operation::RevokeToken(op) => tokens::revoke(next, op),
         Operation::PutMount(op) => mounts::put(next, op),
@@ -223,7 +224,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::EraseDueStoredKeys(_) => stored_keys::erase_due(next),
         Operation::AddKmipClient(op) => kmip_clients::add(next, at, op),
         Operation::RemoveKmipClient(op) => kmip_clients::remove(next, op),
-        Operation::RevokeCredentials(op) => revocations::revoke(next, op),
+        Operation::RevokeCredentials(op) => revocations::revoke(next, command, op),
         Operation::ReadmitPerson(op) => revocations::readmit(next, op),
         Operation::Tick(_) => Ok(done()),
         Operation::CreateUser(op) => iam::users::create(next, at, op),

@@ -3,11 +3,13 @@
 use keystead_types::{CredentialKind, UnixMillis, UserId};
 
 use super::{OpResult, Refusal, done, kmip_clients, operators};
+use crate::cluster_versions::SPARING_VERSION;
 use crate::credentials::{Credential, RevocationPlan};
 use crate::limits::{REVOCATIONS_PER_ACCOUNT, SESSION_REVOCATION_RETENTION_MS};
 use crate::model::User;
 use crate::proto::command::Operation;
 use crate::proto::{self, Command, CredentialLink, LinkKind, Reason, RevocationRecord};
+use crate::rows::name_hash;
 use crate::transition::Transition;
 use crate::view::View;
 
@@ -34,21 +36,50 @@ pub(super) fn check(view: &View, command: &Command, operation: &Operation) -> Re
     }
 }
 
-pub(super) fn revoke(next: &mut Transition<'_>, op: &proto::RevokeCredentials) -> OpResult {
-    let (plan, registry) = (next.view.plan_revocation(op)?, &next.view.registry);
+pub(super) fn revoke(
+    next: &mut Transition<'_>,
+    command: &Command,
+    op: &proto::RevokeCredentials,
+) -> OpResult {
+    let plan = next.view.plan_revocation(op)?;
+    let has_share = !op.is_by_operator && next.view.cluster_version() >= SPARING_VERSION;
+    let author = if has_share { author_of(next.view, command) } else { 0 };
     let lacks_room = |subject: &CredentialLink| {
-        registry.revocation(subject).is_none()
-            && registry.revocation_count(subject) >= REVOCATIONS_PER_ACCOUNT
+        next.view.registry.revocation(subject).is_none()
+            && !has_room(next.view, subject, author, REVOCATIONS_PER_ACCOUNT)
     };
     if !op.is_by_operator && plan.subjects.iter().any(lacks_room) {
         return Err(Reason::RevocationLimit.into());
     }
     // The plan has the stored descendants. Only sessions are judged by the record.
-    carry_out(next, plan, op.with_descendants || op.with_sessions);
+    carry_out(next, plan, op.with_descendants || op.with_sessions, author);
     Ok(done())
 }
 
-fn carry_out(next: &mut Transition<'_>, plan: RevocationPlan, with_descendants: bool) {
+/// An author never holds more revocations than there is room left for all others.
+fn has_room(view: &View, subject: &CredentialLink, author: u64, limit: usize) -> bool {
+    let own = view.registry.revocation_count_of(author, subject);
+    view.registry.revocation_count(subject) + own < limit
+}
+
+/// Returns a hash of the person, user, root or role with whom the author's chain of credentials began.
+/// Callers can make sessions and access keys at will, so those have no shares of their own.
+fn author_of(view: &View, command: &Command) -> u64 {
+    let links = &command.author_links;
+    let named = links.iter().find(|link| matches!(link.kind(), LinkKind::Person | LinkKind::User));
+    let name = match (named, view.access_key_by_text(&command.access_key_id)) {
+        (Some(link), _) => link.name.clone(),
+        (None, Some(key)) => key.user.map_or(key.account.to_string(), |id| id.to_string()),
+        (None, None) => {
+            let public_key = links.iter().find(|link| link.kind() == LinkKind::PublicKey);
+            public_key.map_or(&command.principal, |link| &link.name).clone()
+        }
+    };
+    let hash = u128::from_be_bytes(name_hash(&name));
+    u64::try_from(hash >> 64).unwrap_or_default().max(1)
+}
+
+fn carry_out(next: &mut Transition<'_>, plan: RevocationPlan, with_descendants: bool, author: u64) {
     // Add 1 ms, so that a session that was issued in this millisecond is revoked too.
     let (sessions_valid_after, index) = (next.view.session_clock().plus(1), next.index());
     let record_of = |view: &View, subject: CredentialLink, is_of_removed| RevocationRecord {
@@ -60,11 +91,12 @@ fn carry_out(next: &mut Transition<'_>, plan: RevocationPlan, with_descendants: 
         sessions_valid_after_ms: sessions_valid_after.0,
         is_readmitted: false,
         is_of_removed,
+        author,
     };
     for credential in &plan.ended {
         let subject = credential.link();
         // Nothing works for want of such a record, so these leave half of the room to the others.
-        let has_room = next.view.registry.revocation_count(&subject) < REVOCATIONS_PER_ACCOUNT / 2;
+        let has_room = has_room(next.view, &subject, author, REVOCATIONS_PER_ACCOUNT / 2);
         if credential.kind == CredentialKind::Token {
             next.remove_token(credential.id.as_str());
         } else if credential.kind == CredentialKind::OperatorCertificate {

@@ -5,7 +5,7 @@ use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
 use super::{OpResult, audit, done, iam, operators, parse_key_id, renewal, trails};
-use crate::cluster_versions::{ATOMIC_REWRAP_VERSION, TRAILS_VERSION};
+use crate::cluster_versions::{ATOMIC_REWRAP_VERSION, TOKEN_STATUS_VERSION, TRAILS_VERSION};
 use crate::model::{Cluster, DomainKey, Key, WrappedRootKey};
 use crate::proto::{self, Reason};
 use crate::records;
@@ -62,6 +62,9 @@ pub(super) fn rotate_root_key(next: &mut Transition<'_>, op: &proto::RotateRoot)
     }
     if next.view.cluster_version() >= TRAILS_VERSION {
         audit::retire_keys(next);
+    }
+    if next.view.cluster_version() >= TOKEN_STATUS_VERSION {
+        next.remove_all_tokens();
     }
     Ok(done())
 }

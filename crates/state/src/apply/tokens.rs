@@ -3,6 +3,7 @@
 use prost::Message;
 
 use super::{OpResult, Refusal, done};
+use crate::cluster_versions::TOKEN_STATUS_VERSION;
 use crate::limits::{TOKEN_DEPTH, TOKEN_RECORD_BYTES};
 use crate::proto::command::Operation;
 use crate::proto::{self, Command, Reason, TokenRecord};
@@ -30,7 +31,11 @@ pub(super) fn check_author(next: &Transition<'_>, command: &Command) -> Result<(
     if is_valid { Ok(()) } else { Err(Refusal::Stale) }
 }
 
-pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateToken) -> OpResult {
+pub(super) fn create(
+    next: &mut Transition<'_>,
+    command: &Command,
+    op: &proto::CreateToken,
+) -> OpResult {
     let (token, tokens) = (op.token.as_ref().ok_or(Reason::Malformed)?, &next.view.tokens);
     if parse(&token.accessor).is_none()
         || tokens.get(&token.accessor).is_some()
@@ -48,7 +53,13 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateToken) -> OpRe
     if !tokens.has_room_for(token) {
         return Err(Reason::TokenLimit.into());
     }
-    next.put_token(token.clone());
+    let mut token = token.clone();
+    if next.view.cluster_version() >= TOKEN_STATUS_VERSION {
+        let access_key = next.view.access_key_by_text(&command.access_key_id);
+        token.access_key_version = access_key.map_or(0, |key| key.version);
+        token.policy_ids.clone_from(&command.session_policy_ids);
+    }
+    next.put_token(token);
     Ok(done())
 }
 

@@ -10,6 +10,8 @@ use crate::usage::UsageCounts;
 
 /// Once a key has this many rows in a period, further sessions count for their role.
 const ROWS_WITH_SESSIONS: usize = 100;
+/// Once it has this many, further rows do not name their person.
+const ROWS_WITH_PEOPLE: usize = 400;
 /// Once it has this many, further rows do not name their key material.
 const ROWS_WITH_MATERIAL: usize = 500;
 /// Once it has this many, further callers count together.
@@ -87,6 +89,15 @@ fn choose_row(
             return (row, caller);
         }
         caller.principal.clone_from(&caller.session_of);
+    }
+    if !caller.person_issuer.is_empty() {
+        let row = row_of(&caller);
+        if fits(&row, ROWS_WITH_PEOPLE, UsageCounts::ROWS_PER_PERIOD / 3) {
+            return (row, caller);
+        }
+        caller.person_issuer.clear();
+        caller.person_subject.clear();
+        caller.person_name.clear();
     }
     if !caller.material.is_empty() {
         let row = row_of(&caller);

@@ -9,13 +9,13 @@ use crate::cluster_versions::{
     CLOCK_LEAP_VERSION, CONCURRENT_TAGS_VERSION, CREDENTIALS_VERSION, DRILL_VERSION,
     FAILOVER_VERSION, FIRST_VERSION, IAM_CONDITIONS_VERSION, IAM_LAST_USED_VERSION,
     KEY_STORES_VERSION, LINEAGE_VERSION, NAMED_KEYS_VERSION, OPERATORS_VERSION, PBKDF2_VERSION,
-    RENEWAL_VERSION, REPEATED_REVOCATIONS_VERSION, RETIRED_MATERIAL_VERSION, SALVAGE_VERSION,
-    SALVAGED_NAMES_VERSION, SETUP_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION,
-    TRAILS_VERSION, TRANSIT_VERSION, VAULT_MATERIAL_VERSION,
+    PEOPLE_VERSION, RENEWAL_VERSION, REPEATED_REVOCATIONS_VERSION, RETIRED_MATERIAL_VERSION,
+    SALVAGE_VERSION, SALVAGED_NAMES_VERSION, SETUP_VERSION, SPARING_VERSION, STORED_KEYS_VERSION,
+    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION, VAULT_MATERIAL_VERSION,
 };
 use crate::model::aws_policies::{SECURITY_AUDIT, SECURITY_AUDIT_VERSION};
 use crate::proto::command::Operation;
-use crate::proto::{CreateGrant, KeyRecord, SealedRootRecord};
+use crate::proto::{CreateGrant, KeyRecord, SealedRootRecord, UsageRecord};
 
 /// Returns the cluster version that a command requires. A member with an older release would halt
 /// at the command or apply it differently. Every new command or command field must be listed here.
@@ -30,6 +30,11 @@ pub fn required_version(operation: &Operation) -> u32 {
             SALVAGED_NAMES_VERSION
         }
         Operation::SalvageKey(op) if !op.stored_keys.is_empty() => STORED_KEYS_VERSION,
+        Operation::CountUsage(op) if op.counts.iter().any(names_person) => PEOPLE_VERSION,
+        Operation::RecordKeyUses(op) if op.identities.iter().any(|used| used.sign_in.is_some()) => {
+            PEOPLE_VERSION
+        }
+        Operation::RevokeCredentials(op) if !op.kept.is_empty() => SPARING_VERSION,
         _ if needs_transit_version(operation) => TRANSIT_VERSION,
         Operation::ConfirmTime(_) | Operation::ResetTime(_) => CLOCK_LEAP_VERSION,
         Operation::SetMaterialsRetired(_) => RETIRED_MATERIAL_VERSION,
@@ -118,6 +123,10 @@ fn needs_transit_version(operation: &Operation) -> bool {
         }
         _ => false,
     }
+}
+
+fn names_person(count: &UsageRecord) -> bool {
+    count.caller.as_ref().is_some_and(|caller| !caller.person_issuer.is_empty())
 }
 
 fn has_retired_material(key: &KeyRecord) -> bool {

@@ -40,6 +40,8 @@ impl View {
             // These say the same as `revoked_ms`.
             index: _,
             sessions_valid_after_ms: _,
+            // It ends nothing.
+            author: _,
         } = theirs;
         let Some(subject) = subject else { return false };
         let forgotten_ms = revoked_ms.saturating_add(SESSION_REVOCATION_RETENTION_MS);

@@ -21,8 +21,17 @@ impl CredentialLink {
         Self::new(LinkKind::Person, Some(account), [issuer, subject].join(" "))
     }
 
+    /// Returns the two parts of a person's name.
+    pub fn issuer_and_subject(&self) -> Option<(&str, &str)> {
+        self.name.split_once(' ').filter(|_| self.kind() == LinkKind::Person)
+    }
+
     pub(crate) fn credential_id(&self) -> Option<CredentialId> {
         self.name.parse().ok().filter(|_| self.kind() == LinkKind::Credential)
+    }
+
+    pub(crate) fn is_access_key(&self) -> bool {
+        self.credential_id().is_some_and(|id| id.is_access_key())
     }
 
     /// Whether this is a session or a token.

@@ -8,7 +8,7 @@ use keystead_types::{AccessKeyId, AccountId, CredentialId, CredentialKind, UnixM
 
 use crate::cluster_versions::CREDENTIALS_VERSION;
 use crate::model::AccessKey;
-use crate::proto::{CertificateRecord, CredentialLink, KmipClientRecord, TokenRecord};
+use crate::proto::{CertificateRecord, CredentialLink, KmipClientRecord, LinkKind, TokenRecord};
 use crate::view::View;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +83,12 @@ impl Credential {
             (CredentialKind::KmipCertificate, Some(account)) => kmip_use_id(account, &self.id),
             _ => self.id.clone().into(),
         }
+    }
+
+    /// Whether a revocation can leave this descendant working. A token ends with what it stems from, and
+    /// a certificate with its user or its public key.
+    pub fn can_be_kept(&self) -> bool {
+        matches!(self.kind, CredentialKind::AccessKey | CredentialKind::KmipCertificate)
     }
 
     pub(crate) fn link(&self) -> CredentialLink {
@@ -181,6 +187,16 @@ impl View {
         found
     }
 
+    /// Returns the person from whose sign-in a credential stems.
+    pub fn person_behind(&self, credential: &Credential) -> Option<&CredentialLink> {
+        let ancestors = match credential.kind {
+            CredentialKind::Token => self.token_ancestors(self.tokens.get(credential.id.as_str())?),
+            CredentialKind::UserCertificate => return None,
+            _ => self.registry.ancestors(&credential.link()),
+        };
+        ancestors.iter().find(|link| link.kind() == LinkKind::Person)
+    }
+
     /// Returns a certificate of a user, a role or an operator, if its use was reported.
     pub fn certificate(&self, fingerprint: &str) -> Option<&Arc<CertificateRecord>> {
         self.registry.certificates.get(fingerprint)
@@ -215,7 +231,7 @@ impl View {
     pub(super) fn describe_token(&self, token: &TokenRecord) -> Option<Credential> {
         let status = if self.tokens.live(&token.accessor, self.clock).is_none() {
             CredentialStatus::Expired
-        } else if self.has_lost_its_access_key(token) {
+        } else if self.has_token_lost_its_source(token) {
             CredentialStatus::Inactive
         } else {
             CredentialStatus::Active
@@ -231,19 +247,6 @@ impl View {
             expires: Some(UnixMillis(token.expires_ms)),
             status,
         }))
-    }
-
-    /// A token stops working with the access key that began its chain, but keeps its record.
-    fn has_lost_its_access_key(&self, token: &TokenRecord) -> bool {
-        let top = self.tokens.with_ancestors(token).last().unwrap_or(token);
-        let link = CredentialLink::credential(Some(top.account), top.accessor.as_str());
-        let source = match self.registry.ancestors(&link).first() {
-            Some(first) => first.credential_id(),
-            None => top.issuer.parse().ok(),
-        };
-        source
-            .filter(|id| !id.is_temporary() && id.fingerprint().is_none())
-            .is_some_and(|id| self.access_key_by_text(id.as_str()).is_none_or(|key| !key.active))
     }
 
     fn describe_enrolment(&self, client: &KmipClientRecord) -> Option<Credential> {

@@ -7,6 +7,7 @@ mod links;
 mod listing;
 mod plan;
 mod revocations;
+mod token_sources;
 
 pub use listing::{Credential, CredentialMarker, CredentialStatus, kmip_use_id};
 pub use plan::RevocationPlan;

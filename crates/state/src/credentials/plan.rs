@@ -1,4 +1,4 @@
-//! Finds what a revocation ends. `apply` uses this too, so it is part of cluster version 13.
+//! Finds what a revocation ends. `apply` uses this too, so a change of it needs a cluster version.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,6 +7,7 @@ use keystead_types::{
 };
 
 use super::Credential;
+use crate::cluster_versions::SPARING_VERSION;
 use crate::proto::revoke_credentials::Target;
 use crate::proto::{CredentialLink, LinkKind, Person, Reason, RevokeCredentials};
 use crate::view::View;
@@ -16,8 +17,10 @@ const MAX_SUBJECT_BYTES: usize = 1024;
 #[derive(Debug, Clone, Default)]
 pub struct RevocationPlan {
     pub ended: Vec<Credential>,
-    /// What stays because the command spares it.
+    /// What stays because the author may not end it.
     pub spared: Vec<Credential>,
+    /// What stays because the author has chosen it, or one of its ancestors.
+    pub kept: Vec<Credential>,
     /// The descendants that only an operator or their own account can end.
     pub in_other_accounts: Vec<Credential>,
     /// What cannot be removed, and so needs a record of its revocation.
@@ -44,6 +47,59 @@ impl View {
         }
         Ok(search.finish())
     }
+
+    /// Returns the stored credentials that stem from a person's sign-ins, in all accounts.
+    pub fn credentials_of_person(&self, person: &CredentialLink) -> Vec<Credential> {
+        let everything = RevokeCredentials {
+            is_by_operator: true,
+            with_descendants: true,
+            ..Default::default()
+        };
+        let mut search = Search::new(self, &everything);
+        search.revoke(person.clone());
+        search.finish().ended
+    }
+
+    fn is_key_of_revoked_user(&self, plan: &RevocationPlan, link: &CredentialLink) -> bool {
+        let user = self.access_key_by_text(&link.name).and_then(|key| key.user);
+        user.is_some_and(|id| {
+            plan.subjects.contains(&CredentialLink::new(
+                LinkKind::User,
+                link.account,
+                id.to_string(),
+            ))
+        })
+    }
+
+    /// Whether the target of a revocation holds this credential, or has made it and so seen its secret.
+    /// `target_id` is the id of the target, if that is a credential.
+    pub fn has_target_seen(
+        &self,
+        plan: &RevocationPlan,
+        target_id: Option<&str>,
+        credential: &Credential,
+    ) -> bool {
+        let own = credential.link();
+        let is_target = |link: &CredentialLink| {
+            Some(link.name.as_str()) == target_id
+                || plan.subjects.contains(link)
+                || self.is_key_of_revoked_user(plan, link)
+        };
+        if is_target(&own) {
+            return true;
+        }
+        let mut ancestors = self.registry.ancestors(&own).iter().rev();
+        // Whoever holds a credential also holds the sessions that came from it.
+        let Some(maker) = ancestors.find(|link| !link.is_temporary() || is_target(link)) else {
+            return false;
+        };
+        if is_target(maker) || self.access_key_by_text(&maker.name).is_some() {
+            return is_target(maker);
+        }
+        // A deleted access key or a certificate stands after its user.
+        let holder = ancestors.find(|link| link.kind() != LinkKind::Credential);
+        holder.is_some_and(is_target)
+    }
 }
 
 impl Person {
@@ -60,6 +116,7 @@ struct Search<'a> {
     view: &'a View,
     command: &'a RevokeCredentials,
     spared: BTreeSet<&'a str>,
+    kept: BTreeSet<&'a str>,
     seen: BTreeSet<(CredentialKind, CredentialLink)>,
     /// The links that end, and whose dependants are still to be found.
     waiting: VecDeque<CredentialLink>,
@@ -69,8 +126,9 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn new(view: &'a View, command: &'a RevokeCredentials) -> Self {
         let spared = command.spared.iter().map(String::as_str).collect();
+        let kept = command.kept.iter().map(String::as_str).collect();
         let (seen, waiting, plan) = Default::default();
-        Self { view, command, spared, seen, waiting, plan }
+        Self { view, command, spared, kept, seen, waiting, plan }
     }
 
     fn finish(mut self) -> RevocationPlan {
@@ -162,6 +220,9 @@ impl<'a> Search<'a> {
         if !self.seen.insert((kind, link.clone())) {
             return;
         }
+        if self.is_kept(&credential) {
+            return self.plan.kept.push(credential);
+        }
         if kind != CredentialKind::Token {
             if !self.command.is_by_operator && link.account != self.command.account {
                 return self.plan.in_other_accounts.push(credential);
@@ -183,14 +244,40 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Whether the author has chosen to keep this credential, or one of its ancestors. A kept access key
+    /// may have made one for the revoked user. That one ends, with all that it has made.
+    fn is_kept(&self, credential: &Credential) -> bool {
+        if self.kept.is_empty() || !credential.can_be_kept() {
+            return false;
+        }
+        let own = credential.link();
+        let ancestors = self.view.registry.ancestors(&own).iter().rev();
+        // Only an enrolment can be kept by a fingerprint, and an enrolment makes nothing.
+        let access_keys = ancestors.filter(|link| link.is_access_key());
+        for link in std::iter::once(&own).chain(access_keys) {
+            if self.kept.contains(link.name.as_str()) {
+                return true;
+            }
+            if self.view.is_key_of_revoked_user(&self.plan, link) {
+                return false;
+            }
+        }
+        false
+    }
+
     /// Adds what ends with `link`.
     fn follow(&mut self, link: &CredentialLink) {
         let (view, with_descendants) = (self.view, self.command.with_descendants);
-        let ends_tokens = with_descendants || !link.is_temporary();
+        let follows_sessions = view.cluster_version() >= SPARING_VERSION;
+        let ends_tokens = with_descendants
+            || !link.is_temporary()
+            || (follows_sessions && self.command.with_sessions);
         let mut found = Vec::new();
         match link.kind() {
             LinkKind::Credential => {
-                let issued = view.tokens.issued_by(&link.name).take_while(|_| ends_tokens);
+                // A token that a session has made is a child of that session.
+                let ends_issued = ends_tokens || follows_sessions;
+                let issued = view.tokens.issued_by(&link.name).take_while(|_| ends_issued);
                 let tokens = view.tokens.children_of(&link.name).chain(issued);
                 found.extend(tokens.filter_map(|token| view.describe_token(token)));
             }

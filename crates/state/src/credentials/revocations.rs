@@ -102,19 +102,27 @@ impl View {
         self.person_valid_after(account, issuer, subject).is_none()
     }
 
-    /// Returns the issuer and the subject of each person who is not readmitted.
-    pub fn revoked_persons(&self, account: AccountId) -> Vec<(String, String)> {
+    /// Whether the person of this link is revoked, and not readmitted.
+    pub fn is_person_link_revoked(&self, link: &CredentialLink) -> bool {
+        self.is_revoked(LinkKind::Person, link.account, &link.name)
+    }
+
+    /// Returns the persons who are not readmitted, ordered by the names of their links from `first_name` on.
+    pub fn revoked_persons(
+        &self,
+        account: AccountId,
+        first_name: String,
+    ) -> impl Iterator<Item = CredentialLink> {
         let account = Some(account.number());
-        let names = self.registry.revoked_names(account, LinkKind::Person);
-        let names = names.filter(|name| self.is_revoked(LinkKind::Person, account, name));
-        let persons = names.filter_map(|name| name.split_once(' '));
-        persons.map(|(issuer, subject)| (issuer.to_owned(), subject.to_owned())).collect()
+        let names = self.registry.revoked_names(account, LinkKind::Person, first_name);
+        let links = names.map(move |name| CredentialLink::new(LinkKind::Person, account, name));
+        links.filter(|link| self.is_person_link_revoked(link))
     }
 
     /// Returns the ids and the hashes of the public keys that no operator may use.
     pub fn revoked_for_operators(&self) -> impl Iterator<Item = &str> {
         let kinds = [LinkKind::Credential, LinkKind::PublicKey].into_iter();
-        kinds.flat_map(|kind| self.registry.revoked_names(None, kind))
+        kinds.flat_map(|kind| self.registry.revoked_names(None, kind, String::new()))
     }
 
     /// Returns the account that had this access key until it was revoked.

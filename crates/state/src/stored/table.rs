@@ -18,7 +18,7 @@ use crate::usage::UsageCounts;
 use crate::{CREDENTIALS_VERSION, proto, rows};
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-pub(super) const KINDS: [RecordKind; 46] = [
+pub(super) const KINDS: [RecordKind; 47] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -590,6 +590,13 @@ pub(super) const KINDS: [RecordKind; 46] = [
         subject: Subject::Bookkeeping,
         rows: |view| to_rows(view.setup(), |_| vec![rows::SETUP], Message::encode_to_vec),
         load: Some(|into, _, value| decode(value).map(|record| into.put_setup(record))),
+    },
+    RecordKind {
+        tag: rows::PERSON,
+        name: "person",
+        subject: Subject::Bookkeeping,
+        rows: |view| to_rows(view.people.all(), rows::person, Message::encode_to_vec),
+        load: Some(|into, _, value| decode(value).map(|record| into.put_person(record))),
     },
     RecordKind {
         tag: rows::REMOVED_KMIP_CLIENTS,

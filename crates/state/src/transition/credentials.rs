@@ -1,9 +1,11 @@
-//! Changes of the origins of credentials, of known certificates and of revocations.
+//! Changes of the origins of credentials, of known certificates and people, and of revocations.
 
 use prost::Message;
 
 use super::Transition;
-use crate::proto::{CertificateRecord, CredentialLink, OriginRecord, RevocationRecord};
+use crate::proto::{
+    CertificateRecord, CredentialLink, OriginRecord, PersonRecord, RevocationRecord,
+};
 use crate::rows;
 
 impl Transition<'_> {
@@ -40,6 +42,18 @@ impl Transition<'_> {
             self.delete_row(rows::certificate(&old), Some(old.encode_to_vec()));
             // Only the certificates of operators have an origin.
             self.forget_credential(&CredentialLink::credential(None, fingerprint), fingerprint);
+        }
+    }
+
+    pub(crate) fn put_person(&mut self, record: PersonRecord) {
+        let old = self.view.people.take(&record.link()).map(|old| old.encode_to_vec());
+        self.put_row(rows::person(&record), old, record.encode_to_vec());
+        self.view.people.insert(record);
+    }
+
+    pub(crate) fn remove_person(&mut self, link: &CredentialLink) {
+        if let Some(old) = self.view.people.take(link) {
+            self.delete_row(rows::person(&old), Some(old.encode_to_vec()));
         }
     }
 

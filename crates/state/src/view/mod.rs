@@ -34,6 +34,7 @@ use crate::model::{
     StoredCa, WrappedRootKey,
 };
 use crate::operators::Operators;
+use crate::people::People;
 use crate::proto::{
     KmipClientRecord, MountRecord, RemovedKmipClientsRecord, RevocationAdviceRecord, SetupRecord,
 };
@@ -85,6 +86,7 @@ pub struct View {
     pub(crate) forwarded_calls: ForwardedCalls,
     pub(crate) tokens: Tokens,
     pub(crate) registry: Registry,
+    pub(crate) people: People,
     /// The declared mounts of the transit API, by account number and name.
     pub(crate) mounts: RedBlackTreeMapSync<(u64, String), MountRecord>,
     pub(crate) stored_keys: StoredKeys,
@@ -281,6 +283,10 @@ impl View {
         from_account.map(|(_, mount)| mount).take_while(move |one| one.account == account.number())
     }
 
+    pub fn people(&self) -> &People {
+        &self.people
+    }
+
     /// Returns about how many rows [`View::rows`] yields. A few rows are not counted.
     pub fn approx_row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.access_keys.size();
@@ -288,7 +294,7 @@ impl View {
         let directory = &self.iam;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
         let iam = iam + directory.oidc_providers.size() + self.last_identity_uses.size();
-        let iam = iam + self.registry.row_count();
+        let iam = iam + self.registry.row_count() + self.people.count();
         let keys = self.keys.len() + self.last_key_uses.len() + self.grants.len();
         let keys = keys + self.key_stores.by_id.size() + self.stored_keys.count();
         let reported =

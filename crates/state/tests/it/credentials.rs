@@ -11,11 +11,11 @@ use keystead_types::{ClientCertificate, CredentialId, UnixMillis};
 use crate::common::iam::OWNER;
 use crate::common::*;
 
-const SESSION: &str = "ASIA0000000000000001";
-const TOKEN: &str = "ASIA0000000000000002";
+pub(crate) const SESSION: &str = "ASIA0000000000000001";
+pub(crate) const TOKEN: &str = "ASIA0000000000000002";
 
 /// Returns a Region with a key, a role, and the users ann (with the access key `ANN`) and bob.
-fn region() -> TestNode {
+pub(crate) fn region() -> TestNode {
     let mut node = TestNode::initialised();
     node.raise_version();
     let entities =
@@ -28,28 +28,28 @@ fn region() -> TestNode {
     node
 }
 
-fn by(node: &TestNode, chain: &[&str], operation: Operation) -> Command {
+pub(crate) fn by(node: &TestNode, chain: &[&str], operation: Operation) -> Command {
     let author_links =
         chain.iter().map(|id| CredentialLink::credential(Some(OWNER), *id)).collect();
     Command { author_links, authorised_at: node.view.applied_index(), ..command(0, operation) }
 }
 
-fn make(node: &mut TestNode, chain: &[&str], operation: Operation) {
+pub(crate) fn make(node: &mut TestNode, chain: &[&str], operation: Operation) {
     let command = by(node, chain, operation);
     let result = node.apply_command(&command);
     assert!(!matches!(result, OutcomeResult::Stale(_) | OutcomeResult::Rejected(_)), "{result:?}");
 }
 
-fn revocation(target: Target) -> RevokeCredentials {
+pub(crate) fn revocation(target: Target) -> RevokeCredentials {
     let (account, target) = (Some(OWNER), Some(target));
     RevokeCredentials { account, target, with_descendants: true, ..Default::default() }
 }
 
-fn of_id(id: &str) -> RevokeCredentials {
+pub(crate) fn of_id(id: &str) -> RevokeCredentials {
     revocation(Target::CredentialId(id.into()))
 }
 
-fn revoke(node: &mut TestNode, command: RevokeCredentials) {
+pub(crate) fn revoke(node: &mut TestNode, command: RevokeCredentials) {
     assert_eq!(node.run(Operation::RevokeCredentials(command)), done());
     node.reload();
 }
@@ -58,11 +58,11 @@ fn ids(credentials: impl IntoIterator<Item = Credential>) -> Vec<String> {
     credentials.into_iter().map(|credential| credential.id.to_string()).collect()
 }
 
-fn listed(node: &TestNode) -> Vec<String> {
+pub(crate) fn listed(node: &TestNode) -> Vec<String> {
     ids(node.view.credentials(Some(account(OWNER)), None, None, None))
 }
 
-fn enrol(number: u8) -> Operation {
+pub(crate) fn enrol(number: u8) -> Operation {
     let client = Some(proto::KmipClientRecord {
         account: OWNER,
         fingerprint: vec![number; 32],
@@ -73,7 +73,7 @@ fn enrol(number: u8) -> Operation {
     Operation::AddKmipClient(proto::AddKmipClient { client })
 }
 
-fn create_token(issuer: &str) -> Operation {
+pub(crate) fn create_token(issuer: &str) -> Operation {
     let token = Some(proto::TokenRecord {
         accessor: TOKEN.into(),
         account: OWNER,
@@ -97,7 +97,8 @@ fn certificate(number: u8, public_key: &str) -> ClientCertificate {
 
 fn report_use(id: &str, certificate: Option<CertificateRecord>) -> Operation {
     let (id, service) = (id.into(), "kms".into());
-    let identities = vec![proto::IdentityUseRecord { id, at_ms: START_MS, service, certificate }];
+    let identities =
+        vec![proto::IdentityUseRecord { id, at_ms: START_MS, service, certificate, sign_in: None }];
     Operation::RecordKeyUses(proto::RecordKeyUses { identities, ..Default::default() })
 }
 
@@ -231,8 +232,9 @@ fn a_salvage_keeps_revocations_and_a_comparison_names_those_that_are_missing() {
     revoke(&mut node, command.clone());
     let salvage = node.view.salvage_command(&other.view, other.view.key(&key_id(3)).unwrap());
     assert_eq!(node.run(Operation::SalvageKey(salvage)), done());
-    let expected = ("idp.example".to_owned(), "ann smith".to_owned());
-    assert_eq!(node.view.revoked_persons(account(OWNER)), [expected]);
+    let expected = proto::CredentialLink::person(OWNER, "idp.example", "ann smith");
+    let revoked = Vec::from_iter(node.view.revoked_persons(account(OWNER), String::new()));
+    assert_eq!(revoked, [expected]);
 
     let is_named = |other: &TestNode| {
         other.view.revocations_in(&node.view).iter().any(|found| found.name.contains("ann smith"))

@@ -23,6 +23,11 @@ pub struct ConnectionArguments {
 }
 
 impl ConnectionArguments {
+    /// Returns the Region that the command names, or an empty text.
+    pub fn region_name(&self) -> String {
+        self.source.region.region_name()
+    }
+
     pub async fn connect(&self) -> Result<Connection> {
         let source = self.source.connect().await?;
         let account = self.account.map(|account| account.to_string());
@@ -41,6 +46,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Lets an operator's further calls mean this account.
+    pub fn select_account(&mut self, account: &str) {
+        account.clone_into(&mut self.account);
+    }
+
     pub async fn call<O: Operation>(&mut self, input: &O) -> Result<O::Output> {
         match &mut self.source {
             Source::Operator(admin, region) => {

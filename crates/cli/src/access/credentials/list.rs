@@ -10,6 +10,7 @@ use keystead_types::{CredentialKind, UnixMillis, UserName};
 use serde_json::{Value, json};
 
 use super::connection::ConnectionArguments;
+use crate::arguments::person::{PERSON_HELP, columns_with_person};
 use crate::audit::inventory::Format;
 
 const TABLE_COLUMNS: [&str; 7] = ["Id", "Kind", "Owner", "Status", "MadeBy", "Expires", "LastUsed"];
@@ -21,6 +22,8 @@ pub struct ListArguments {
     /// Only the credentials of this user.
     #[arg(long, value_name = "NAME")]
     user: Option<UserName>,
+    #[arg(long, value_name = "NAME", conflicts_with = "user", help = PERSON_HELP)]
+    person: Option<String>,
     /// Only this kind, such as access-key, token or kmip-certificate.
     #[arg(long, value_parser = parse_kind)]
     kind: Option<CredentialKind>,
@@ -41,23 +44,24 @@ fn parse_kind(text: &str) -> Result<CredentialKind, String> {
 
 pub async fn run(arguments: &ListArguments) -> Result<()> {
     let mut connection = arguments.connection.connect().await?;
+    let format = if arguments.json { Format::Json } else { arguments.output };
     let user = arguments.user.as_ref().map(ToString::to_string);
     let kind = arguments.kind.map(|kind| kind.to_string());
     let (mut rows, mut persons, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
     let (mut pager, mut not_listed) = (Pager::new("ListCredentials"), Vec::new());
     while let Some(marker) = pager.next_page() {
-        let request = ListCredentials { user: user.clone(), kind: kind.clone(), marker };
+        let person = arguments.person.clone();
+        let request = ListCredentials { user: user.clone(), person, kind: kind.clone(), marker };
         let page = connection.call(&request).await?;
-        rows.extend(page.credentials.iter().map(row));
+        rows.extend(page.credentials.iter().map(|credential| row(credential, format)));
         persons.extend(page.revoked_persons.iter().map(|person| json!(person)));
         gaps.extend(page.gaps);
         not_listed = page.not_listed;
         pager.continue_at(page.next_marker)?;
     }
-    let format = if arguments.json { Format::Json } else { arguments.output };
     match format {
-        Format::Table => output::print_table(&TABLE_COLUMNS, &rows)?,
-        Format::Csv => output::print_csv(&CSV_COLUMNS, &rows)?,
+        Format::Table => output::print_table(&columns_with_person(&TABLE_COLUMNS, &rows), &rows)?,
+        Format::Csv => output::print_csv(&columns_with_person(&CSV_COLUMNS, &rows), &rows)?,
         Format::Json => {
             let answer = json!({
                 "Credentials": rows,
@@ -70,7 +74,11 @@ pub async fn run(arguments: &ListArguments) -> Result<()> {
     }
     if format == Format::Table && !persons.is_empty() {
         output::print_line("")?;
-        output::print_section("Revoked persons", &["Account", "Issuer", "Subject"], &persons)?;
+        output::print_section(
+            "Revoked persons",
+            &["Account", "Issuer", "Subject", "Name"],
+            &persons,
+        )?;
     }
     for missing in not_listed {
         eprint_line(&format!(
@@ -82,8 +90,16 @@ pub async fn run(arguments: &ListArguments) -> Result<()> {
     Ok(())
 }
 
-fn row(credential: &Credential) -> Value {
-    let date = |time: Option<u64>| time.map(|time| UnixMillis(time / 1000 * 1000).to_string());
+/// Shows milliseconds since 1970 in whole seconds.
+pub(super) fn date(time: Option<u64>) -> Option<String> {
+    time.map(|time| UnixMillis(time / 1000 * 1000).to_string())
+}
+
+fn row(credential: &Credential, format: Format) -> Value {
+    let person = match format {
+        Format::Json => json!(credential.person),
+        Format::Table | Format::Csv => json!(credential.person.as_ref().map(ToString::to_string)),
+    };
     json!({
         "Id": credential.id,
         "Kind": credential.kind,
@@ -94,5 +110,6 @@ fn row(credential: &Credential) -> Value {
         "Created": date(credential.created),
         "Expires": date(credential.expires),
         "LastUsed": date(credential.last_used),
+        "Person": person,
     })
 }

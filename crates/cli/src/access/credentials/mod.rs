@@ -3,6 +3,8 @@
 mod connection;
 mod exchange;
 mod list;
+mod people;
+mod revocation_report;
 mod revoke;
 
 use anyhow::Result;
@@ -16,10 +18,12 @@ use exchange::ExchangeArguments;
 pub enum CredentialsCommand {
     /// List access keys, tokens and certificates, with their maker and their last use.
     List(Box<list::ListArguments>),
+    /// List the people who have signed in, with their verified names and their roles.
+    People(Box<people::PeopleArguments>),
     /// End a credential for good, or all those of a user or a person; shows its plan first.
     Revoke(Box<revoke::RevokeArguments>),
     /// Let a revoked person sign in again; the earlier credentials stay ended.
-    Readmit(Box<revoke::ReadmitArguments>),
+    Readmit(Box<people::ReadmitArguments>),
     /// Print a token for gRPC calls or the transit API.
     Token(Box<token::TokenArguments>),
     /// Print a role's credentials for an OIDC token, as a `credential_process` of AWS's tools.
@@ -31,8 +35,9 @@ pub enum CredentialsCommand {
 pub async fn run(command: CredentialsCommand) -> Result<()> {
     match command {
         CredentialsCommand::List(arguments) => list::run(&arguments).await,
+        CredentialsCommand::People(arguments) => people::list(&arguments).await,
         CredentialsCommand::Revoke(arguments) => revoke::revoke(&arguments).await,
-        CredentialsCommand::Readmit(arguments) => revoke::readmit(&arguments).await,
+        CredentialsCommand::Readmit(arguments) => people::readmit(&arguments).await,
         CredentialsCommand::Token(arguments) => token::run(*arguments).await,
         CredentialsCommand::Exchange(arguments) => exchange::run(*arguments).await,
         CredentialsCommand::Renew(arguments) => renewal::run(arguments).await,
