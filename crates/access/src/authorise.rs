@@ -125,6 +125,18 @@ fn denial_error(
     {
         return messages::access_denied_explicitly(principal, action, name, policy);
     }
+    if let Some(Verdict::ImplicitDeny(missing @ ImplicitDenyReason::IamWithheld(_))) = verdict
+        && let Some(name) = resource.display_name()
+    {
+        let missing = missing_policy_text(*missing);
+        let denial = messages::access_denied(principal, action, name, missing);
+        let text = format!(
+            "{}. It manages the identities of others, so a policy that withholds iam:* gives it \
+             only by name",
+            denial.message_or_fallback()
+        );
+        return Error::new(denial.code(), text);
+    }
     let missing = match verdict {
         Some(Verdict::ImplicitDeny(missing)) => missing_policy_text(*missing),
         _ => missing_policy_text(ImplicitDenyReason::Identity),
@@ -160,10 +172,15 @@ fn missing_policy_text(missing: ImplicitDenyReason) -> &'static str {
         ImplicitDenyReason::ResourcePolicyOrGrant | ImplicitDenyReason::Trust => {
             "resource-based policy"
         }
+        ImplicitDenyReason::Boundary | ImplicitDenyReason::IamWithheld(PolicySource::Boundary) => {
+            "permissions boundary"
+        }
+        ImplicitDenyReason::Session | ImplicitDenyReason::IamWithheld(PolicySource::Session) => {
+            "session policy"
+        }
         ImplicitDenyReason::Identity
+        | ImplicitDenyReason::IamWithheld(_)
         | ImplicitDenyReason::SameAccount
         | ImplicitDenyReason::TooExpensive => "identity-based policy",
-        ImplicitDenyReason::Boundary => "permissions boundary",
-        ImplicitDenyReason::Session => "session policy",
     }
 }

@@ -1,11 +1,11 @@
-//! Finds statements that may rely on [`RulesVersion::Version8`], because their meaning has since changed.
+//! Finds statements that may rely on [`Version8`](crate::RulesVersion::Version8), because their meaning has since changed.
 
 use keystead_types::AccountId;
 
 use crate::caller::NamedPrincipal;
 use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
-use crate::rules::{OWNER_ONLY_ACTIONS, RulesVersion};
+use crate::rules::OWNER_ONLY_ACTIONS;
 
 /// A statement's zero-based index and its `Sid`.
 pub type StatementId<'a> = (usize, Option<&'a str>);
@@ -48,11 +48,8 @@ impl Statement {
     }
 
     fn has_owner_only_action(&self) -> bool {
-        let context = Context::new();
         self.actions.as_ref().is_some_and(|actions| {
-            OWNER_ONLY_ACTIONS
-                .iter()
-                .any(|action| actions.applies_to(action, &context, RulesVersion::Current))
+            OWNER_ONLY_ACTIONS.iter().any(|action| actions.covers_action(action))
         })
     }
 }

@@ -15,6 +15,7 @@ use crate::query::{
     PolicySource, Query, StatementRef, Verdict,
 };
 use crate::rules::{RulesVersion, is_owner_only};
+use crate::withheld_iam::{self, Coverage};
 
 /// Decides whether the policies allow a request.
 pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
@@ -49,6 +50,8 @@ struct Matches<'a> {
     account_allow: Option<DecidedBy<'a>>,
     direct_allow: Option<DecidedBy<'a>>,
     exact_allow: Option<DecidedBy<'a>>,
+    /// Whether an allow did not count because the policies withhold `iam:*`.
+    has_withheld_allow: bool,
 }
 
 impl<'a> Matches<'a> {
@@ -65,6 +68,8 @@ impl<'a> Matches<'a> {
 struct Evaluation<'q, 'w, W> {
     query: &'q Query<'q>,
     action: String,
+    /// Whether the rule of [`withheld_iam`] applies to the action.
+    manages_identities: bool,
     on_step: &'w mut W,
 }
 
@@ -119,6 +124,18 @@ fn evaluate<'a>(
         {
             Verdict::ImplicitDeny(ImplicitDenyReason::Trust)
         }
+        Verdict::ImplicitDeny(missing) => Verdict::ImplicitDeny(match missing {
+            ImplicitDenyReason::Identity if identity.has_withheld_allow => {
+                ImplicitDenyReason::IamWithheld(PolicySource::Identity)
+            }
+            ImplicitDenyReason::Boundary if boundary.has_withheld_allow => {
+                ImplicitDenyReason::IamWithheld(PolicySource::Boundary)
+            }
+            ImplicitDenyReason::Session if session.has_withheld_allow => {
+                ImplicitDenyReason::IamWithheld(PolicySource::Session)
+            }
+            missing => missing,
+        }),
         verdict => verdict,
     }
 }
@@ -230,7 +247,8 @@ fn verdict_from_paths<'a>(
 impl<'q, 'w, W> Evaluation<'q, 'w, W> {
     fn new(query: &'q Query<'q>, on_step: &'w mut W) -> Self {
         let action = query.action.to_ascii_lowercase();
-        Self { query, action, on_step }
+        let manages_identities = withheld_iam::concerns(&action);
+        Self { query, action, manages_identities, on_step }
     }
 }
 
@@ -244,12 +262,20 @@ impl<W> Evaluation<'_, '_, W> {
         W: FnMut(ExplanationEntry<'a>),
     {
         let mut found = Matches::default();
+        let is_iam_denied = self.manages_identities && self.denies_iam(documents);
         for NamedDocument { name, document } in documents {
             for (index, statement) in document.statements.iter().enumerate() {
                 let sid = statement.sid.as_deref();
                 let place = StatementRef { source, policy_name: name, index, sid };
                 let by = DecidedBy::Statement(place);
-                let applies = self.match_statement(statement);
+                let mut applies = self.match_statement(statement);
+                if self.manages_identities
+                    && applies.is_ok()
+                    && self.is_withheld(statement, is_iam_denied)
+                {
+                    applies = Err(Mismatch::IamWithheld);
+                    found.has_withheld_allow = true;
+                }
                 let (effect, miss) = (statement.effect, applies.err());
                 (self.on_step)(ExplanationEntry { source: by, effect, mismatch: miss });
                 match (applies, effect) {
@@ -284,21 +310,47 @@ impl<W> Evaluation<'_, '_, W> {
         found
     }
 
+    /// Whether the policies deny `iam:*` on all users and roles, under the conditions of this request.
+    #[cold]
+    fn denies_iam(&self, documents: &[NamedDocument<'_>]) -> bool {
+        let statements = documents.iter().flat_map(|named| &named.document.statements);
+        let denials = statements.filter(|statement| statement.denies_all_of_iam());
+        withheld_iam::all_identities(self.query.owner).iter().all(|arn| {
+            denials.clone().any(|denial| self.match_apart_from_action(denial, arn).is_ok())
+        })
+    }
+
+    /// Whether a statement that covers the action is an allow that does not count.
+    #[cold]
+    fn is_withheld(&self, statement: &Statement, is_iam_denied: bool) -> bool {
+        statement.effect == Effect::Allow
+            && match statement.coverage(&self.action) {
+                Coverage::Named => false,
+                Coverage::Unnamed => is_iam_denied,
+                Coverage::ExcludingIam => true,
+            }
+    }
+
     /// Checks whether a statement applies, with the cheapest tests first.
     fn match_statement<'a>(
         &self,
         statement: &'a Statement,
     ) -> Result<PrincipalMatch, Mismatch<'a>> {
-        let context = self.query.context;
-        let inert = statement.actions.is_none() || statement.resources.is_none();
-        if inert {
+        let (Some(actions), Some(_)) = (&statement.actions, &statement.resources) else {
             return Err(Mismatch::NoActionsOrResources);
-        }
-        let rules = self.query.rules;
-        let actions = statement.actions.as_ref();
-        if !actions.is_none_or(|actions| actions.applies_to(&self.action, context, rules)) {
+        };
+        if !actions.covers_action(&self.action) {
             return Err(Mismatch::Action);
         }
+        self.match_apart_from_action(statement, self.query.resource)
+    }
+
+    fn match_apart_from_action<'a>(
+        &self,
+        statement: &'a Statement,
+        resource: &str,
+    ) -> Result<PrincipalMatch, Mismatch<'a>> {
+        let Query { context, rules, .. } = *self.query;
         // A statement without principals is from the caller's own policies, so it matches directly.
         let named = match &statement.principals {
             None => PrincipalMatch::Direct,
@@ -309,13 +361,12 @@ impl<W> Evaluation<'_, '_, W> {
         // A test that depends on an unknown key counts against the caller.
         let result_if_undecidable = statement.effect == Effect::Deny;
         let covers_resource = |resources: &PatternElement| {
-            if context.has_unknown_keys() && resources.is_undecidable(self.query.resource, context)
-            {
+            if context.has_unknown_keys() && resources.is_undecidable(resource, context) {
                 return result_if_undecidable;
             }
-            resources.applies_to(self.query.resource, context, rules)
+            resources.applies_to(resource, context, rules)
         };
-        if !statement.resources.as_ref().is_none_or(covers_resource) {
+        if !statement.resources.as_ref().is_some_and(covers_resource) {
             return Err(Mismatch::Resource);
         }
         let holds = |condition: &Condition| {

@@ -8,6 +8,7 @@ use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::document::Statement;
 use crate::elements::PatternElement;
 use crate::query::{Grant, Policies, Query};
+use crate::withheld_iam;
 
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
@@ -15,10 +16,16 @@ pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 pub fn decision_step_bound(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
     let mut meter = StepCounter(0);
     let action = query.action.to_ascii_lowercase();
+    let manages_identities = withheld_iam::concerns(&action);
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     for document in attached.map(|attached| attached.document).chain(policies.resource) {
         for statement in &document.statements {
             meter.count_statement(statement, &action, query)?;
+            if manages_identities && statement.denies_all_of_iam() {
+                for arn in withheld_iam::all_identities(query.owner) {
+                    meter.count_apart_from_action(statement, &arn, query.context)?;
+                }
+            }
         }
     }
     for grant in policies.grants {
@@ -54,18 +61,29 @@ impl StepCounter {
         query: &Query<'_>,
     ) -> Option<()> {
         self.count(LOOKUP_STEPS)?;
-        let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {
+        let (Some(actions), Some(_)) = (&statement.actions, &statement.resources) else {
             return Some(());
         };
         self.count_patterns(actions, action, query.context)?;
-        if !actions.applies_to(action, query.context, query.rules) {
+        if !actions.covers_action(action) {
             return Some(());
         }
+        self.count_apart_from_action(statement, query.resource, query.context)
+    }
+
+    fn count_apart_from_action(
+        &mut self,
+        statement: &Statement,
+        resource: &str,
+        context: &Context,
+    ) -> Option<()> {
         let principals = statement.principals.as_ref();
         self.count(principals.map_or(0, |principals| principals.listed.len() as u64))?;
-        self.count_patterns(resources, query.resource, query.context)?;
+        if let Some(resources) = &statement.resources {
+            self.count_patterns(resources, resource, context)?;
+        }
         let mut conditions = statement.conditions.iter();
-        conditions.try_for_each(|condition| self.count(condition.max_steps(query.context)))
+        conditions.try_for_each(|condition| self.count(condition.max_steps(context)))
     }
 
     /// Counts the steps to match a grant's constraints with the encryption context `given`. The

@@ -47,6 +47,9 @@ impl fmt::Display for ImplicitDenyReason {
             Self::Identity => "no identity-based policy allows it",
             Self::Boundary => "the permissions boundary does not allow it",
             Self::Session => "no session policy allows it",
+            Self::IamWithheld(source) => {
+                return write!(f, "the {source} withholds iam:*, and does not name this action");
+            }
             Self::TooExpensive => "comparing the request with the policies takes too many steps",
         })
     }
@@ -71,6 +74,7 @@ impl fmt::Display for Mismatch<'_> {
             Self::NoActionsOrResources => f.write_str("it has no actions or no resources"),
             Self::Principal => f.write_str("it is about other principals"),
             Self::Action => f.write_str("it is about other actions"),
+            Self::IamWithheld => f.write_str("it does not name the action, and iam:* is withheld"),
             Self::Resource => f.write_str("it is about other resources"),
             Self::Condition { operator, key } => {
                 write!(f, "the condition {operator} on {key} does not hold")

@@ -61,6 +61,11 @@ impl PatternElement {
         !known.any(|pattern| pattern.matches(text, context))
     }
 
+    /// Whether an `Action` or `NotAction` element covers an action.
+    pub(crate) fn covers_action(&self, lowercase_action: &str) -> bool {
+        self.patterns.iter().any(|pattern| pattern.matches_action(lowercase_action)) != self.negated
+    }
+
     /// Whether the element covers `text`. If a pattern's variable has no value, the pattern matches
     /// nothing. Under [`RulesVersion::Version8`], such a pattern also makes `NotResource` cover nothing.
     pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: RulesVersion) -> bool {
@@ -94,7 +99,7 @@ pub(crate) fn parse_action(text: &str) -> Result<Pattern, Reason> {
 /// Whether `text`, a pattern from an `Action` element, matches the action name `known`.
 pub fn matches_action(text: &str, known: &str) -> bool {
     let pattern = parse_action(text);
-    pattern.is_ok_and(|pattern| pattern.matches(&known.to_ascii_lowercase(), &Context::new()))
+    pattern.is_ok_and(|pattern| pattern.matches_action(&known.to_ascii_lowercase()))
 }
 
 /// Whether `text`, a pattern without variables from a `Resource` element, matches an ARN.

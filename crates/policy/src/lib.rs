@@ -29,6 +29,7 @@ mod rules;
 pub mod symbolic;
 mod trust;
 mod value;
+mod withheld_iam;
 
 pub use actions::Action;
 pub use caller::{Caller, NamedPrincipal};

@@ -3,6 +3,8 @@
 //! The value of a variable is always literal text: wildcards in it have no effect, and a colon in
 //! it does not begin a new ARN section.
 
+use std::sync::LazyLock;
+
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::Reason;
@@ -95,6 +97,12 @@ impl Pattern {
     /// Whether the pattern matches the whole text. A variable without a value matches nothing.
     pub(crate) fn matches(&self, text: &str, context: &Context) -> bool {
         self.all_variables_resolve(context) && matches(&self.0, text, context)
+    }
+
+    /// Like [`Self::matches`], for the pattern of an action, which has no variables.
+    pub(crate) fn matches_action(&self, lowercase_action: &str) -> bool {
+        static NO_VARIABLES: LazyLock<Context> = LazyLock::new(Context::new);
+        matches(&self.0, lowercase_action, &NO_VARIABLES)
     }
 
     /// Whether the pattern has no wildcards and equals `text`, ignoring case. Compares atom by

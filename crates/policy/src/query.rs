@@ -119,6 +119,9 @@ pub enum ImplicitDenyReason {
     Boundary,
     /// No session policy allows the request.
     Session,
+    /// The action manages the identities of others. Only `*` or `NotAction` covers it in this kind of
+    /// policy, which withholds `iam:*`.
+    IamWithheld(PolicySource),
     /// The evaluation would be too expensive; see [`decision_step_bound`](crate::decision_steps).
     TooExpensive,
 }
@@ -130,6 +133,8 @@ pub enum Mismatch<'a> {
     NoActionsOrResources,
     Principal,
     Action,
+    /// The statement does not name the action, which is withheld together with `iam:*`.
+    IamWithheld,
     Resource,
     Condition {
         /// The operator as written.

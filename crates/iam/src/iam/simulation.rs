@@ -313,7 +313,10 @@ fn to_decision_type(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
 
 fn is_denied_by_boundary(verdict: &Verdict<'_>) -> bool {
     match verdict {
-        Verdict::ImplicitDeny(missing) => *missing == ImplicitDenyReason::Boundary,
+        Verdict::ImplicitDeny(missing) => matches!(
+            missing,
+            ImplicitDenyReason::Boundary | ImplicitDenyReason::IamWithheld(PolicySource::Boundary)
+        ),
         Verdict::ExplicitDeny(statement) => statement.source == PolicySource::Boundary,
         Verdict::Allow { .. } => false,
     }

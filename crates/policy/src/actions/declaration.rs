@@ -2,6 +2,11 @@
 
 use keystead_types::KeyUsage;
 
+use super::starts_with;
+
+/// The start of the names of Keystead's own actions.
+pub(crate) const OWN_PREFIX: &str = "keystead:";
+
 #[derive(Debug, Clone, Copy)]
 pub struct Declaration {
     pub name: &'static str,
@@ -13,6 +18,16 @@ pub struct Declaration {
     pub key_access: Option<KeyAccess>,
     pub keys: Keys,
     pub further_access: Option<FurtherAccess>,
+    pub without_iam: WithoutIam,
+}
+
+/// Whether a policy that allows everything except `iam:*` gives an action.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WithoutIam {
+    /// The action follows AWS's rules of evaluation.
+    Given,
+    /// The action manages the identities of others, so in AWS it would be an action of IAM.
+    Withheld,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,6 +125,27 @@ pub(super) const fn declare(
     resources: &'static [ResourceType],
     protocols: &'static [Protocol],
 ) -> Declaration {
+    assert!(!starts_with(name, OWN_PREFIX), "declare an action `keystead:...` with `own`");
+    unchecked(name, resources, protocols, WithoutIam::Given)
+}
+
+/// Declares one of Keystead's own actions. Policies that were written for AWS do not name it.
+pub(super) const fn own(
+    name: &'static str,
+    resources: &'static [ResourceType],
+    protocols: &'static [Protocol],
+    without_iam: WithoutIam,
+) -> Declaration {
+    assert!(starts_with(name, OWN_PREFIX), "`own` is only for the actions `keystead:...`");
+    unchecked(name, resources, protocols, without_iam)
+}
+
+const fn unchecked(
+    name: &'static str,
+    resources: &'static [ResourceType],
+    protocols: &'static [Protocol],
+    without_iam: WithoutIam,
+) -> Declaration {
     Declaration {
         name,
         resources,
@@ -117,6 +153,7 @@ pub(super) const fn declare(
         key_access: None,
         keys: Keys::Any,
         further_access: None,
+        without_iam,
     }
 }
 

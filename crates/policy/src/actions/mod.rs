@@ -12,7 +12,10 @@ mod unsupported;
 use std::cmp::Ordering;
 use std::fmt;
 
-pub use self::declaration::{Declaration, FurtherAccess, KeyAccess, Keys, Protocol, ResourceType};
+pub(crate) use self::declaration::OWN_PREFIX;
+pub use self::declaration::{
+    Declaration, FurtherAccess, KeyAccess, Keys, Protocol, ResourceType, WithoutIam,
+};
 
 /// Names a declared [`Action`](crate::Action). Any other name does not compile.
 #[macro_export]

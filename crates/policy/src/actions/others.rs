@@ -3,19 +3,21 @@
 use super::declaration::FurtherAccess::*;
 use super::declaration::Protocol::*;
 use super::declaration::ResourceType::*;
-use super::declaration::{Declaration, declare};
+use super::declaration::WithoutIam::*;
+use super::declaration::{Declaration, declare, own};
 
 pub(super) const ACTIONS: &[Declaration] = &[
-    declare("keystead:ListKeyAccess", &[Key], &[AwsJson]),
-    declare("keystead:ExplainAccess", &[Key], &[AwsJson]),
-    declare("keystead:PreviewKeyPolicy", &[Key], &[AwsJson]),
-    declare("keystead:ListReachableKeys", &[Account, Key], &[AwsJson]),
-    declare("keystead:ListPrincipals", &[Account], &[AwsJson]),
-    declare("keystead:GetClusterHealth", &[Account], &[AwsJson]),
-    declare("keystead:RemoveKmipCertificate", &[Account], &[AwsJson]),
-    declare("keystead:EnrolKmipCertificate", &[Account], &[AwsJson]).gives(Enrols),
-    declare("keystead:RevokeCredentials", &[Account], &[AwsJson]),
-    declare("keystead:ReadmitPerson", &[Account], &[AwsJson]),
+    own("keystead:ListKeyAccess", &[Key], &[AwsJson], Given),
+    own("keystead:ExplainAccess", &[Key], &[AwsJson], Given),
+    own("keystead:PreviewKeyPolicy", &[Key], &[AwsJson], Given),
+    own("keystead:ListReachableKeys", &[Account, Key], &[AwsJson], Given),
+    own("keystead:ListPrincipals", &[Account], &[AwsJson], Given),
+    own("keystead:GetClusterHealth", &[Account], &[AwsJson], Given),
+    // Power users have managed KMIP clients since 0.5.0. An enrolment also needs `iam:PassRole`.
+    own("keystead:RemoveKmipCertificate", &[Account], &[AwsJson], Given),
+    own("keystead:EnrolKmipCertificate", &[Account], &[AwsJson], Given).gives(Enrols),
+    own("keystead:RevokeCredentials", &[Account], &[AwsJson], Withheld),
+    own("keystead:ReadmitPerson", &[Account], &[AwsJson], Withheld),
     declare("sts:AssumeRole", &[Role], &[AwsQuery, Grpc, Transit, Kmip]),
     declare("sts:AssumeRoleWithWebIdentity", &[Role], &[AwsQuery, Grpc, Transit]),
     declare("sts:SetSourceIdentity", &[Role], &[AwsQuery, Grpc, Transit]),

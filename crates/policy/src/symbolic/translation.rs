@@ -14,6 +14,7 @@ use crate::kind::Kind;
 use crate::pattern::Pattern;
 use crate::query::{DecidedBy, Grant, NamedDocument, Policies, PolicySource, Query, StatementRef};
 use crate::rules::{RulesVersion, is_owner_only};
+use crate::withheld_iam::{self, Coverage};
 
 /// In a formula, the ARN of the resource counts as a condition key with this name.
 pub const RESOURCE: &str = "the resource";
@@ -116,6 +117,7 @@ impl Translation<'_> {
     /// Returns the statements that may allow, and collects those that may deny.
     fn policies<'a>(&mut self, source: PolicySource, all: &[NamedDocument<'a>]) -> Allows<'a> {
         let mut allows = Vec::new();
+        let iam_denied = withheld_iam::concerns(&self.action).then(|| self.denial_of_iam(all));
         for NamedDocument { name, document } in all {
             for (index, statement) in document.statements.iter().enumerate() {
                 let Some((level, applies)) = self.statement(statement) else { continue };
@@ -123,12 +125,34 @@ impl Translation<'_> {
                 let by =
                     DecidedBy::Statement(StatementRef { source, policy_name: name, index, sid });
                 match statement.effect {
-                    Effect::Allow => allows.push(Allow { by, level, applies }),
+                    Effect::Allow => {
+                        let applies = match &iam_denied {
+                            None => applies,
+                            Some(is_denied) => match statement.coverage(&self.action) {
+                                Coverage::Named => applies,
+                                Coverage::Unnamed => applies & !is_denied.clone(),
+                                Coverage::ExcludingIam => Formula::NEVER,
+                            },
+                        };
+                        if applies != Formula::NEVER {
+                            allows.push(Allow { by, level, applies });
+                        }
+                    }
                     Effect::Deny => self.denials.push(applies),
                 }
             }
         }
         Allows(allows)
+    }
+
+    /// Returns the requests in which the policies deny `iam:*` on all users and roles.
+    fn denial_of_iam(&self, all: &[NamedDocument<'_>]) -> Formula {
+        let statements = all.iter().flat_map(|named| &named.document.statements);
+        let denials = statements.filter(|statement| statement.denies_all_of_iam());
+        Formula::all(withheld_iam::all_identities(self.query.owner).map(|arn| {
+            let found = denials.clone().filter_map(|it| self.apart_from_action(it, Some(&arn)));
+            Formula::any(found.map(|(_, applies)| applies))
+        }))
     }
 
     fn limit(&mut self, source: PolicySource, all: &[NamedDocument<'_>]) -> Formula {
@@ -139,8 +163,18 @@ impl Translation<'_> {
         if !statement.has_action(&self.action) {
             return None;
         }
+        let resource = (!(self.is_open)(RESOURCE)).then_some(self.query.resource);
+        self.apart_from_action(statement, resource)
+    }
+
+    /// Without a `resource`, the request chooses it.
+    fn apart_from_action(
+        &self,
+        statement: &Statement,
+        resource: Option<&str>,
+    ) -> Option<(PrincipalMatch, Formula)> {
         let level = statement.match_caller(self.query.caller)?;
-        let resource = self.resource(statement.resources.as_ref()?);
+        let resource = self.resource(statement.resources.as_ref()?, resource);
         let conditions = statement.conditions.iter().map(|condition| {
             let keys = condition.variables().chain([condition.lowercase_key.as_str()]);
             keys.filter_map(self.unknown_in).fold(self.condition(condition), |holds, is_unknown| {
@@ -159,17 +193,18 @@ impl Translation<'_> {
         Formula::of_condition(condition, self.query.context, self.is_open)
     }
 
-    fn resource(&self, element: &PatternElement) -> Formula {
-        let Query { resource, context, .. } = *self.query;
+    fn resource(&self, element: &PatternElement, resource: Option<&str>) -> Formula {
+        let context = self.query.context;
         let (patterns, is_open) = (&element.patterns, self.is_open);
         if patterns.iter().any(Pattern::is_any)
-            || !(is_open(RESOURCE) || patterns.iter().flat_map(Pattern::variables).any(is_open))
+            || !(resource.is_none() || patterns.iter().flat_map(Pattern::variables).any(is_open))
         {
+            let resource = resource.unwrap_or_default();
             return Formula::constant(element.applies_to(resource, context, RulesVersion::Current));
         }
         let like =
             Condition::matching(RESOURCE, "StringLike", PolicyValues::Text(patterns.clone()));
-        let subject = (!is_open(RESOURCE)).then(|| vec![resource.to_owned()]);
+        let subject = resource.map(|arn| vec![arn.to_owned()]);
         let matches = Formula::from(Atom::new(like.bound(context, &|key| !is_open(key)), subject));
         if element.negated { !matches } else { matches }
     }
@@ -223,9 +258,7 @@ impl Translation<'_> {
 
 impl Statement {
     fn has_action(&self, lowercase_action: &str) -> bool {
-        self.actions.as_ref().is_some_and(|actions| {
-            actions.applies_to(lowercase_action, &Context::new(), RulesVersion::Current)
-        })
+        self.actions.as_ref().is_some_and(|actions| actions.covers_action(lowercase_action))
     }
 
     fn match_caller(&self, caller: &Caller) -> Option<PrincipalMatch> {

@@ -7,3 +7,4 @@ mod grants;
 mod language;
 mod support;
 mod symbolic;
+mod withheld_iam;

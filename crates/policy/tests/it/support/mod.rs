@@ -5,6 +5,7 @@
 pub mod cases;
 pub mod json_cases;
 pub mod naive;
+mod naive_withheld_iam;
 
 use keystead_policy::{
     Caller, Context, Document, Grant, Kind, NamedDocument, NamedPrincipal, Policies, Query,

@@ -4,6 +4,7 @@
 
 use serde_json::{Map, Value};
 
+use super::naive_withheld_iam::is_withheld;
 use super::{Answer, Case, TestCaller, TestGrant};
 
 /// The operations on keys that AWS KMS's API reference marks "Cross-account use: Yes".
@@ -148,7 +149,7 @@ fn is_service_or_provider(case: &Case, kind: &str, text: &str) -> bool {
     }
 }
 
-fn as_list(value: &Value) -> Vec<&Value> {
+pub(super) fn as_list(value: &Value) -> Vec<&Value> {
     match value {
         Value::Array(items) => items.iter().collect(),
         Value::Null => vec![],
@@ -172,7 +173,10 @@ fn matching_statements<'a>(case: &Case, documents: &[&'a Value], effect: &str) -
     for document in documents {
         let variables = document["Version"] == "2012-10-17";
         for statement in as_list(&document["Statement"]) {
-            if statement["Effect"] == effect && applies(case, statement, variables) {
+            if statement["Effect"] == effect
+                && applies(case, statement, variables)
+                && !(effect == "Allow" && is_withheld(case, documents, statement))
+            {
                 found.push(statement);
             }
         }
@@ -180,7 +184,7 @@ fn matching_statements<'a>(case: &Case, documents: &[&'a Value], effect: &str) -
     found
 }
 
-fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
+pub(super) fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     let has = |name| statement.get(name).is_some();
     // A trust policy applies to its own role.
     let of_role = case.is_trust_policy && (has("Principal") || has("NotPrincipal"));
