@@ -7,6 +7,7 @@ from support.expect import refused
 from support.node import ACCOUNT, OTHER_ACCOUNT, REGION
 from support.people import new_user, unique_name
 from support.policies import allow, deny, policy, statement, text_of
+from support.reviewing import reviewed
 from support.sessions import trust
 
 POWER_USER = "arn:aws:iam::aws:policy/AWSKeyManagementServicePowerUser"
@@ -242,6 +243,24 @@ class TestFederationToken:
             self.client(node, new_user(node, allow("sts:GetFederationToken")), Tags=tags)
         user = new_user(node, allow(["sts:GetFederationToken", "sts:TagSession"]))
         assert self.client(node, user, "sts", Tags=tags).get_caller_identity()
+
+    @pytest.mark.parametrize("may_tag", [False, True])
+    def test_he_has_the_tags_of_the_user_unless_a_session_tag_replaces_them(self, node, may_tag):
+        actions = ["kms:Encrypt", "sts:GetFederationToken", *["sts:TagSession"] * may_tag]
+        user = new_user(node, allow(actions), Tags=[{"Key": "Team", "Value": "interns"}])
+        interns = {"StringEquals": {"aws:PrincipalTag/team": "interns"}}
+        text = text_of(policy(statement(), statement(Effect="Deny", Condition=interns)))
+        key = node.client().create_key(Policy=text)["KeyMetadata"]["Arn"]
+        everything = text_of(policy(allow("*")))
+        with refused("AccessDeniedException"):
+            self.client(node, user, Policy=everything).encrypt(KeyId=key, Plaintext=b"x")
+        rows = reviewed(node, "ListKeyAccess", KeyId=key)["Principals"]
+        assert any(row["AssumedBy"] == [user.arn] and row["Rights"] for row in rows) == may_tag
+        if may_tag:
+            tags = [{"Key": "team", "Value": "staff"}]
+            assert self.client(node, user, Policy=everything, Tags=tags).encrypt(
+                KeyId=key, Plaintext=b"x"
+            )
 
     def test_who_may_not_ask(self, node):
         with refused("AccessDenied", status=403):

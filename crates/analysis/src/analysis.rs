@@ -89,7 +89,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// Returns the federated users of a user who may call GetFederationToken. They have the user's
-    /// policies, but not the user's name or tags. So a Deny for the user may miss them.
+    /// policies and tags, but not the user's name. So a Deny for the user may miss them.
     pub(crate) fn federated_users_of(&self, user: &Actor) -> Option<Actor> {
         let sessions = user.federated_users()?;
         let requests = Requests::new(self.world, user, Target::Iam(user.principal()?.account()));

@@ -186,21 +186,25 @@ impl Requests<'_> {
         is_open.then(|| Values::Text.required())
     }
 
-    /// A session tag replaces a tag of the role, but cannot remove it.
+    /// A session tag replaces a tag of the role or the user, but cannot remove it.
     fn tag_domain(self, key: &str) -> Option<Domain> {
         let Self { actor, world, .. } = self;
-        let Some(role) = actor.visible_role(world) else {
-            let is_open = actor.is_hidden
-                || (actor.is_session() && actor.has_statement_for(TAG_SESSION_ACTION, world));
-            return is_open.then(|| Values::Text.optional());
+        if actor.is_hidden {
+            return Some(Values::Text.optional());
+        }
+        let is_open = match actor.visible_role(world) {
+            Some(role) => {
+                let certificates =
+                    NamedPrincipal::Service(certificate_session::SERVICE_PRINCIPAL.to_owned());
+                let mut trusted = role.trust_policy.document.principals();
+                actor.may_begin_with(TAG_SESSION_ACTION, world)
+                    || (key == CERTIFICATE_TAG && trusted.any(|named| *named == certificates))
+            }
+            None => actor.is_session() && actor.has_statement_for(TAG_SESSION_ACTION, world),
         };
-        let certificates =
-            NamedPrincipal::Service(certificate_session::SERVICE_PRINCIPAL.to_owned());
-        let is_open = actor.may_begin_with(TAG_SESSION_ACTION, world)
-            || (key == CERTIFICATE_TAG
-                && role.trust_policy.document.principals().any(|named| *named == certificates));
+        let mut inherited = world.view.principal_tags(actor.principal().filter(|_| is_open)?);
         let is_optional =
-            role.tags.keys().all(|it| it.to_lowercase() != key[PRINCIPAL_TAG.len()..]);
-        is_open.then(|| Domain { is_optional, ..Values::Text.required() })
+            inherited.all(|(name, _)| name.to_lowercase() != key[PRINCIPAL_TAG.len()..]);
+        Some(Domain { is_optional, ..Values::Text.required() })
     }
 }

@@ -1,5 +1,6 @@
 //! Which tags and claims a session can get from those who may start it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_access::role_session::TAG_SESSION_ACTION;
@@ -46,11 +47,7 @@ impl Analysis<'_> {
 
     /// Returns `None` if any value may be possible.
     fn tag_of_role(&self, role: &Arc<Role>, key: &str) -> Option<Formula> {
-        let own =
-            role.tags.iter().find(|(name, _)| name.to_lowercase() == key[PRINCIPAL_TAG.len()..]);
-        let own =
-            own.map_or(!Formula::is_present(key), |(_, value)| Formula::equals(key, &[value]));
-        let mut values = vec![own];
+        let mut values = vec![inherited_value(&role.tags, key)];
         for Hop { from, .. } in self.roles.hops_to(role).ok()?.iter() {
             let (requests, action) =
                 (Requests::new(self.world, from, Target::Role(role)), action_of(from));
@@ -88,12 +85,20 @@ impl Analysis<'_> {
         let Callers::AnySession(Principal::Federated { account, id, .. }) = &actor.callers else {
             return None;
         };
-        let user = Actor::user(self.world.view.user(&id.parse().ok()?)?);
+        let user = self.world.view.user(&id.parse().ok()?)?;
+        let inherited = inherited_value(&user.tags, key);
+        let user = Actor::user(user);
         let requests = Requests::new(self.world, &user, Target::Iam(*account));
         let tagging = Formula::all(requests.formulas(&[FEDERATION_ACTION, TAG_SESSION_ACTION]));
         let tagging = tagging & Formula::like(RESOURCE, &actor.name);
-        Some(!Formula::is_present(key) | requested_values(requests, tagging, key))
+        Some(inherited | requested_values(requests, tagging, key))
     }
+}
+
+/// Returns the value that a session has from its role or user, if no session tag replaces it.
+fn inherited_value(tags: &BTreeMap<String, String>, key: &str) -> Formula {
+    let tag = tags.iter().find(|(name, _)| name.to_lowercase() == key[PRINCIPAL_TAG.len()..]);
+    tag.map_or(!Formula::is_present(key), |(_, value)| Formula::equals(key, &[value]))
 }
 
 /// Returns the values that the requests of `tagging` can give to a tag of the new session.

@@ -61,9 +61,13 @@ impl View {
         }
     }
 
-    /// Returns the tags of a user, or of a session's role. An account root has no tags.
+    /// Returns the tags of a user, of the user who made a federated user, or of a session's role.
+    /// An account root has no tags.
     pub fn principal_tags(&self, principal: &Principal) -> impl Iterator<Item = (&str, &str)> {
-        let user = principal.user_id().and_then(|id| self.user_by_id(id)).map(|user| &user.tags);
+        let user = principal
+            .underlying_user_id()
+            .and_then(|id| self.user_by_id(id))
+            .map(|user| &user.tags);
         let role = principal.role_id().and_then(|id| self.role_by_id(id)).map(|role| &role.tags);
         let tags = user.or(role).unwrap_or(const { &BTreeMap::new() });
         tags.iter().map(|(key, value)| (key.as_str(), value.as_str()))
