@@ -91,6 +91,9 @@ pub const SPARING_VERSION: u32 = 14;
 /// From this cluster version, a token's record says what the token depends on, and a new root key
 /// removes the records of the tokens that it ends.
 pub const TOKEN_STATUS_VERSION: u32 = 14;
+/// From this cluster version, a group has room for the policies of `keystead key allow`. Also, every
+/// member honours a condition on the change of an inline policy, and analyses earlier policies.
+pub const KEY_USE_VERSION: u32 = 14;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;

@@ -59,8 +59,8 @@ pub use apply::{Applied, UnknownCommand, apply, preview_key, required_version};
 pub use audit::{Audit, RESTORE_ORIGIN};
 pub use cluster_versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    COPY_PROOFS_VERSION, CREDENTIALS_VERSION, IAM_CONDITIONS_VERSION, LINEAGE_VERSION,
-    OPERATORS_VERSION, PEOPLE_VERSION, PRESIGNED_RETRY_VERSION, RENEWAL_VERSION,
+    COPY_PROOFS_VERSION, CREDENTIALS_VERSION, IAM_CONDITIONS_VERSION, KEY_USE_VERSION,
+    LINEAGE_VERSION, OPERATORS_VERSION, PEOPLE_VERSION, PRESIGNED_RETRY_VERSION, RENEWAL_VERSION,
     REPEATED_REVOCATIONS_VERSION, ROW_BUNDLES_VERSION, SALVAGE_VERSION, SETUP_VERSION,
     SPARING_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION,
     UNKNOWN_CLAIMS_VERSION,
@@ -189,6 +189,12 @@ pub mod limits {
     pub const MAX_USER_INLINE_CHARS: usize = 2_048;
     /// The maximum total size of a group's inline policies.
     pub const MAX_GROUP_INLINE_CHARS: usize = 5_120;
+    /// This and the id of a key make the name of the inline policy that gives the use of that key.
+    pub const KEY_USE_POLICY_PREFIX: &str = "use-key-";
+    /// So many policies with such a name do not count towards [`MAX_GROUP_INLINE_CHARS`].
+    pub const KEY_USE_POLICIES_PER_GROUP: usize = 1_000;
+    /// A larger policy with such a name counts like any other.
+    pub const MAX_KEY_USE_POLICY_CHARS: usize = 512;
     /// The maximum total size of a role's inline policies.
     pub const MAX_ROLE_INLINE_CHARS: usize = 10_240;
     /// The allowed range for a role's maximum session duration, in seconds.

@@ -8,20 +8,13 @@ use keystead_types::{
     OidcProviderId, PolicyId, PolicyName, RoleId, RoleName, UnixMillis, UserId, UserName,
 };
 
-use crate::model::{Policy, policy_size};
+use crate::model::Policy;
 
 /// The policies of a user, a group or a role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Permissions {
     pub inline: BTreeMap<PolicyName, Arc<Policy>>,
     pub attached: BTreeSet<PolicyId>,
-}
-
-impl Permissions {
-    /// Returns the total [`policy_size`] of the inline policies.
-    pub fn inline_size(&self) -> usize {
-        self.inline.values().map(|policy| policy_size(&policy.text)).sum()
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

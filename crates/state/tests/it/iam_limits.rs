@@ -142,6 +142,33 @@ fn inline_policies_share_a_size_limit_that_ignores_whitespace() {
 }
 
 #[test]
+fn a_group_has_room_for_the_policies_of_keys_from_cluster_version_14() {
+    let too_long = rejected(Reason::InlinePoliciesTooLong);
+    let name = |number: usize| format!("use-key-{number:08}-12ab-34cd-56ef-1234567890ab");
+    let put = |entity, name: &str, size| put_inline(entity, name, &document_of_size(size));
+    let mut replica = TestNode::initialised();
+    let raise = Operation::RaiseVersion(proto::RaiseVersion { version: 13 });
+    assert_eq!(replica.apply_command(&proto::Command { version: 13, ..command(0, raise) }), done());
+    replica.run(create_user(0, "alice"));
+    replica.run(create_group(0, "devs"));
+    assert_eq!(replica.run(put(user("alice"), "own", 2_048)), done());
+    assert_eq!(replica.run(put(group("devs"), "own", 5_120)), done());
+    assert_eq!(replica.run(put(group("devs"), &name(0), 20)), too_long);
+
+    replica.raise_version();
+    assert_eq!(replica.run(put(user("alice"), &name(0), 20)), too_long);
+    assert_eq!(replica.run(put(group("devs"), "use-key-of-mine", 20)), too_long);
+    assert_eq!(replica.run(put(group("devs"), &name(0), 513)), too_long);
+    assert_eq!(replica.run(put(group("devs"), &name(0), 512)), done());
+    for number in 1..1_000 {
+        assert_eq!(replica.run(put(group("devs"), &name(number), 20)), done(), "{number}");
+    }
+    assert_eq!(replica.run(put(group("devs"), &name(1_000), 20)), too_long);
+    assert_eq!(replica.run(put(group("devs"), &name(999), 512)), done());
+    replica.reload();
+}
+
+#[test]
 fn policy_versions_are_limited_to_five_and_numbers_are_not_reused() {
     let mut replica = TestNode::initialised();
     replica.run(create_policy(0, "p", "[1]"));
