@@ -85,7 +85,7 @@ pub struct ClientInfo {
     /// `aws:SourceArn` and (below) `aws:SourceAccount`, as claimed by a calling service.
     pub source_arn: Option<String>,
     pub source_account: Option<String>,
-    /// The version of the key policy that a PutKeyPolicy request may replace, if it names one.
+    /// The version of the key policy or inline policy that the request may change, if it names one.
     pub expected_policy: Option<String>,
     /// The address of the machine for which a Tang gateway calls.
     pub tang_client: Option<IpAddr>,

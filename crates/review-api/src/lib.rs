@@ -26,7 +26,7 @@ use stored_keys::{KmipCertificates, ListKmipCertificates, ListStoredKeys, Stored
 pub const SERVICE: &str = "keystead";
 pub const TARGET_PREFIX: &str = "Keystead.";
 pub const EVENT_SOURCE: &str = "review.keystead";
-/// With this header, PutKeyPolicy replaces only the policy that has this version.
+/// With this header, a request changes a key policy or an inline policy only if it has this version.
 pub const IF_POLICY_HEADER: &str = "x-keystead-if-policy";
 
 /// The input of an operation.

@@ -149,6 +149,12 @@ pub fn inline_policies_too_large(entity: impl Display, limit: impl Display) -> F
     limit_exceeded(format!("Maximum policy size of {limit} bytes exceeded for {entity}"))
 }
 
+/// The request may change only a version of an inline policy that is no longer the present one.
+pub fn inline_policy_changed(name: impl Display) -> Fault {
+    let text = format!("The policy {name} has changed since it was read.");
+    Fault::new(FaultCode::ConcurrentModification, text)
+}
+
 pub fn too_many_tags() -> Fault {
     limit_exceeded("The number of tags has reached the maximum limit.".to_owned())
 }

@@ -2,8 +2,9 @@
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, encode_document, messages};
+use keystead_crypto::digest::sha256;
 use keystead_state::{Permissions, proto};
-use keystead_types::PolicyName;
+use keystead_types::{PolicyName, lower_hex};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
@@ -55,6 +56,9 @@ macro_rules! inline_policies {
                 let entity = Some(call.$reference(self.$name())?);
                 let document = documents::validate_identity_policy(self.policy_document())?;
                 let name = names::validate_name::<PolicyName>(self.policy_name(), "policyName")?;
+                if let Some(expected) = expected_version(call) {
+                    check_version(&call.$find(self.$name())?.permissions, &name, expected)?;
+                }
                 Ok(proto::PutInlinePolicy { entity, name, document }.into())
             }
         }
@@ -62,12 +66,12 @@ macro_rules! inline_policies {
         impl Query for iam::$get {
             fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
-                let document = encoded_document(&entity.permissions, self.policy_name())
+                let document = document(&entity.permissions, self.policy_name())
                     .ok_or_else(|| $not_found(self.policy_name()))?;
                 Ok(Self::Output {
                     $name: Some(entity.name.to_string()),
                     policy_name: self.policy_name.clone(),
-                    policy_document: Some(document),
+                    policy_document: Some(encode_document(document)),
                 })
             }
         }
@@ -91,6 +95,9 @@ macro_rules! inline_policies {
                 let name = self.policy_name();
                 let name = names::validate_name::<PolicyName>(name, "policyName")
                     .map_err(|_| $not_found(name))?;
+                if let Some(expected) = expected_version(call) {
+                    check_version(&call.$find(self.$name())?.permissions, &name, expected)?;
+                }
                 Ok(proto::DeleteInlinePolicy { entity, name }.into())
             }
         }
@@ -112,7 +119,20 @@ inline_policies! {
     PutRolePolicyRequest GetRolePolicyRequest ListRolePoliciesRequest DeleteRolePolicyRequest
 }
 
-fn encoded_document(permissions: &Permissions, name: &str) -> Option<String> {
-    let policy = permissions.inline.get(&name.parse().ok()?)?;
-    Some(encode_document(&policy.text))
+fn document<'a>(permissions: &'a Permissions, name: &str) -> Option<&'a str> {
+    Some(&permissions.inline.get(&name.parse().ok()?)?.text)
+}
+
+fn expected_version(call: Call<'_>) -> Option<&str> {
+    call.request?.request.client.expected_policy.as_deref()
+}
+
+/// The version of an inline policy is the SHA-256 of its text, which is empty if there is no policy.
+/// A change of the entity after this View makes the request stale, so it gets here again.
+fn check_version(permissions: &Permissions, name: &str, expected: &str) -> Result<(), Fault> {
+    let text = document(permissions, name).unwrap_or_default();
+    if lower_hex(&sha256(text.as_bytes())) != expected {
+        return Err(messages::inline_policy_changed(name));
+    }
+    Ok(())
 }
