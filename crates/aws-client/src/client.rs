@@ -225,7 +225,7 @@ impl Client {
     }
 
     pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
-        self.call_query(("sts", "2011-06-15"), action, fields).await
+        self.call_query(("sts", "2011-06-15"), action, fields, None).await
     }
 
     /// Calls a service that speaks AWS's Query protocol, given by its name and its version.
@@ -234,21 +234,28 @@ impl Client {
         (service, version): (&str, &str),
         action: &str,
         fields: &[(&str, &str)],
+        header: Option<(&'static str, &str)>,
     ) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", version)];
         let body = &encode_form(common.into_iter().chain(fields.iter().copied()));
         let call_at = |url: Uri| async move {
             let client = self.at(url);
-            client.send_form(service, body).await
+            client.send_form(service, body, header).await
         };
         failover::call(&self.endpoint, (self.is_from_profile, &self.route), action, call_at).await
     }
 
-    async fn send_form(&self, service: &str, body: &str) -> Result<Response<Bytes>> {
+    async fn send_form(
+        &self,
+        service: &str,
+        body: &str,
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Response<Bytes>> {
+        let content = ("content-type", "application/x-www-form-urlencoded; charset=utf-8");
+        let headers = &Vec::from_iter([content].into_iter().chain(header));
         let call_in = |region| async move {
-            let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
             let request =
-                self.signed_request(region, service, &content, body.as_bytes().to_vec())?;
+                self.signed_request(region, service, headers, body.as_bytes().to_vec())?;
             sts::call_sts(&self.route, &self.endpoint, request).await
         };
         self.region.call(call_in).await

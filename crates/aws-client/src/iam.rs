@@ -15,7 +15,16 @@ const MAX_DEPTH: usize = 32;
 impl Client {
     /// Calls an IAM operation at the endpoint of KMS, and returns its result.
     pub async fn call_iam(&self, action: &str, fields: &[(&str, &str)]) -> Result<Value> {
-        let response = self.call_query(SERVICE, action, fields).await?;
+        self.call_iam_with_header(action, fields, None).await
+    }
+
+    async fn call_iam_with_header(
+        &self,
+        action: &str,
+        fields: &[(&str, &str)],
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
+        let response = self.call_query(SERVICE, action, fields, header).await?;
         let result = parse_result(&String::from_utf8_lossy(response.body()), action);
         result.with_context(|| {
             NoAnswer(format!("{} did not answer {action} as IAM does", self.endpoint()))
@@ -24,9 +33,19 @@ impl Client {
 
     /// Like [`Self::change`], for IAM.
     pub async fn change_iam(&self, action: &'static str, fields: &[(&str, &str)]) -> Result<Value> {
+        self.change_iam_with_header(action, fields, None).await
+    }
+
+    pub async fn change_iam_with_header(
+        &self,
+        action: &'static str,
+        fields: &[(&str, &str)],
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
         // IAM's errors state no outcome, so a change could not move on from a node without a quorum.
         self.find_serving_machine().await;
-        self.call_iam(action, fields).await.map_err(|error| mark_unfinished(action, error))
+        let answer = self.call_iam_with_header(action, fields, header).await;
+        answer.map_err(|error| mark_unfinished(action, error))
     }
 }
 

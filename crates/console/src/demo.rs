@@ -49,7 +49,7 @@ impl Demo<'_> {
     }
 
     async fn iam(&self, action: &str, fields: &[(&str, &str)]) -> Result<String> {
-        let response = self.root.call_query(("iam", IAM_VERSION), action, fields).await?;
+        let response = self.root.call_query(("iam", IAM_VERSION), action, fields, None).await?;
         Ok(String::from_utf8_lossy(response.body()).into_owned())
     }
 

@@ -37,7 +37,11 @@ impl KeyUsers {
         let (id, backend) = (&key.to_string(), &Backend::of_client(client));
         let described = retry_if_throttled(async || client.describe_key(id).await).await?;
         let rows = pager::all("ListKeyAccess", |marker| async move {
-            let input = ListKeyAccess { key_id: id.clone(), marker: marker.unwrap_or_default() };
+            let input = ListKeyAccess {
+                key_id: id.clone(),
+                marker: marker.unwrap_or_default(),
+                supposing: None,
+            };
             let page = retry_if_throttled(async || backend.review(&input).await).await?;
             Ok((page.principals.iter().filter_map(row).collect(), page.next_principal))
         })

@@ -22,12 +22,38 @@ pub enum PrincipalKind {
     Anyone,
 }
 
+/// What can have an inline policy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HolderKind {
+    #[default]
+    User,
+    Group,
+    Role,
+}
+
 crate::messages! {
     pub struct ListKeyAccess {
         /// An id or an ARN.
         pub key_id: String,
         /// The `NextPrincipal` of the previous page.
         pub marker: String,
+        /// The answer supposes these policies in the place of the present ones. From cluster version 14.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub supposing: Option<SupposedPolicies>,
+    }
+
+    /// A caller may suppose only policies that it could write, so the answer reveals nothing new.
+    pub struct SupposedPolicies {
+        pub key_policy: Option<String>,
+        pub inline_policy: Option<SupposedInlinePolicy>,
+    }
+
+    pub struct SupposedInlinePolicy {
+        pub holder_kind: HolderKind,
+        pub holder_name: String,
+        pub name: String,
+        /// Absent to suppose that the policy does not exist.
+        pub text: Option<String>,
     }
 
     pub struct KeyAccess {

@@ -115,6 +115,10 @@ crate::messages! {
     pub struct KeyPolicy {
         pub text: String,
         pub version: String,
+        /// The principals in the text that do not exist in this Region, so that no new policy may name
+        /// them. A node of release 0.6.0 or earlier lists none.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub missing_principals: Vec<String>,
     }
 
     pub struct Grants {

@@ -25,6 +25,8 @@ crate::messages! {
         /// With the timeline, this tells a cluster from all others, also from its restored copies.
         pub cluster_id: Option<String>,
         pub timeline: Option<String>,
+        /// Absent from a node of release 0.6.0 or earlier.
+        pub cluster_version: Option<u32>,
     }
 
     pub struct WebIdentity {

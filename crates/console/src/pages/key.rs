@@ -101,8 +101,9 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
 
 async fn access_to(visit: &Visit<'_>, key: &KeyDetails) -> Option<Part<KeyAccess>> {
     let (key_id, marker) = (key.summary.arn.clone(), visit.form.trimmed("from"));
+    let request = ListKeyAccess { key_id, marker, supposing: None };
     match key.allows(action::LIST_KEY_ACCESS) {
-        true => Some(visit.backend.review(&ListKeyAccess { key_id, marker }).await.map_err(failed)),
+        true => Some(visit.backend.review(&request).await.map_err(failed)),
         false => None,
     }
 }

@@ -8,10 +8,17 @@ use keystead_review_api::{KeyAccess, ListKeyAccess, PrincipalAccess, Right, acti
 use keystead_state::Key;
 
 use super::reviewer::Reviewer;
+use super::supposed_policies;
 
 pub(super) fn list(reviewer: &mut Reviewer<'_>, input: &ListKeyAccess) -> Result<KeyAccess, Fault> {
-    let key = reviewer.require_key(action::LIST_KEY_ACCESS, &input.key_id)?;
-    let analysis = reviewer.analysis();
+    let mut key = reviewer.require_key(action::LIST_KEY_ACCESS, &input.key_id)?;
+    let supposed = input.supposing.clone().unwrap_or_default();
+    if let Some(text) = &supposed.key_policy {
+        key = supposed_policies::key_with(reviewer, &key, text)?;
+    }
+    let view = supposed.inline_policy.map(|policy| supposed_policies::view_with(reviewer, policy));
+    let view = view.transpose()?;
+    let analysis = reviewer.analysis_of(view.as_ref().unwrap_or(reviewer.view));
     let (principals, next_principal) =
         reviewer.page(analysis.actors_for(&[&key]), &input.marker, |actor| {
             rows(&analysis, actor, &key)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_access::json_service::Fault;
 use keystead_kms::actions;
-use keystead_policy::{Action, action};
+use keystead_policy::{Action, Document, Kind, action};
 use keystead_region::policy_text::policy_with_current_arns;
 use keystead_review_api::stored_keys::StoredKeyPage;
 use keystead_review_api::{self as api, action};
@@ -12,6 +12,7 @@ use keystead_state::{Grant, GrantConstraints, Key, Pairs, View};
 use keystead_types::{KeyState, lower_hex};
 
 use super::last_uses::known_use;
+use super::mistakes::name_of;
 use super::reviewer::Reviewer;
 use super::stored_keys;
 
@@ -28,10 +29,7 @@ pub(super) fn details(
     let (view, may) = (reviewer.view, |action| reviewer.may(action, &key));
     let summary = summarise_with_exposure(reviewer, &key);
     let summary = api::KeySummary { metadata: Some(metadata(&key)), ..summary };
-    let policy = may(action!("kms:GetKeyPolicy")).then(|| api::KeyPolicy {
-        text: policy_with_current_arns(view, &key.policy),
-        version: lower_hex(&key.policy.id),
-    });
+    let policy = may(action!("kms:GetKeyPolicy")).then(|| policy_of(view, &key));
     let grants = may(action!("kms:ListGrants")).then(|| api::Grants {
         count: view.grant_count(key.id),
         first: view
@@ -80,6 +78,16 @@ pub(super) fn details(
         allowed,
     };
     Ok(api::FoundKey { key: Some(details) })
+}
+
+fn policy_of(view: &View, key: &Key) -> api::KeyPolicy {
+    let text = policy_with_current_arns(view, &key.policy);
+    // The stored text may have the ARN of a deleted user, whose name another user has now.
+    let shown = Document::parse(Kind::Key, &text);
+    let named = shown.iter().flat_map(Document::principals);
+    let missing_principals =
+        named.filter(|named| !view.has_principal(named)).map(name_of).collect();
+    api::KeyPolicy { text, version: lower_hex(&key.policy.id), missing_principals }
 }
 
 fn versions(key: &Key) -> Vec<api::KeyVersion> {

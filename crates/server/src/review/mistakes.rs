@@ -19,13 +19,7 @@ pub(super) fn parse_key_policy(reviewer: &Reviewer<'_>, text: &str) -> Result<Po
         line: line_of_error(text, &error),
     })?;
     if let Some(unknown) = document.principals().find(|named| !reviewer.view.has_principal(named)) {
-        let name = match unknown {
-            NamedPrincipal::Account(account) => account.to_string(),
-            NamedPrincipal::Arn(name)
-            | NamedPrincipal::UniqueId(name)
-            | NamedPrincipal::CanonicalUser(name) => name.clone(),
-            _ => String::new(),
-        };
+        let name = name_of(unknown);
         let line = text.lines().position(|line| {
             line.contains(&format!("{name}\"")) || line.contains(&format!(":{name}:"))
         });
@@ -38,6 +32,18 @@ pub(super) fn parse_key_policy(reviewer: &Reviewer<'_>, text: &str) -> Result<Po
         return Err(Mistake { message, line: line.map(|index| index + 1) });
     }
     Ok(Policy::from_other_region(reviewer.view, text))
+}
+
+pub(super) fn name_of(principal: &NamedPrincipal) -> String {
+    match principal {
+        NamedPrincipal::Wildcard => "*".to_owned(),
+        NamedPrincipal::Account(account) => account.to_string(),
+        NamedPrincipal::Arn(name)
+        | NamedPrincipal::UniqueId(name)
+        | NamedPrincipal::Service(name)
+        | NamedPrincipal::Federated(name)
+        | NamedPrincipal::CanonicalUser(name) => name.clone(),
+    }
 }
 
 fn line_of_error(text: &str, error: &PolicyError) -> Option<usize> {

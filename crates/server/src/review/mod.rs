@@ -15,6 +15,7 @@ mod reachable_keys;
 mod reviewer;
 mod search;
 mod stored_keys;
+mod supposed_policies;
 mod turns;
 mod unused_access;
 

@@ -37,6 +37,7 @@ pub(super) fn caller(
             .then(|| reviewer.view.copy_proofs_since().0),
         cluster_id: reviewer.view.cluster_id().map(|id| id.to_string()),
         timeline: Some(reviewer.view.incarnation().to_string()),
+        cluster_version: Some(reviewer.view.cluster_version()),
         ..api::Caller::default()
     })
 }

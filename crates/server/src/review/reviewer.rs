@@ -64,8 +64,15 @@ impl<'a> Reviewer<'a> {
     }
 
     pub fn analysis(&self) -> Analysis<'a> {
+        self.analysis_of(self.view)
+    }
+
+    pub fn analysis_of<'v>(&self, view: &'v View) -> Analysis<'v>
+    where
+        'a: 'v,
+    {
         let (only_account, deadline) = (Some(self.account), Some(self.deadline + GRACE));
-        Analysis::new(World { only_account, deadline, ..self.explainer().world() })
+        Analysis::new(World { view, only_account, deadline, ..self.explainer().world() })
     }
 
     /// Returns the rows of the actors from `marker` on, and the first actor that did not fit.
@@ -142,6 +149,14 @@ impl<'a> Reviewer<'a> {
             key.ok_or_else(|| Fault::new("NotFoundException", "The account has no such key."))?;
         self.check(self.reviewed_key(action, &key))?;
         Ok(key)
+    }
+
+    pub fn require_to_put_policy(&mut self, key: &Key) -> Result<(), Fault> {
+        let arn = self.arn_of(key);
+        let target = Target::key_id_or_arn(&arn, action!("kms:PutKeyPolicy"))
+            .with_condition(condition!("kms:PolicyName"), "default");
+        let resource = self.resolver().resolve(target)?;
+        self.check(resource)
     }
 
     /// Returns a key of the account on which the caller has an action of KMS.

@@ -1,172 +1,76 @@
-//! Reads the policies that our commands write, and replaces them.
+//! One change of one policy, and the request that makes it.
 
-use std::fmt;
-
-use anyhow::{Result, ensure};
-use keystead_api::kms::{KeyMetadata, PutKeyPolicyRequest};
-use keystead_aws_client::{Client, error_code, json_string_field};
-use keystead_cluster_client::policy_edit::to_text;
+use anyhow::Result;
+use keystead_api::kms::PutKeyPolicyRequest;
+use keystead_aws_client::{Client, error_code};
 use keystead_cluster_client::{Backend, Kms};
-use keystead_review_api::{GetKeyDetails, KeyPolicy};
-use keystead_terminal::prompt::warn;
-use percent_encoding::percent_decode_str;
-use serde_json::json;
+use keystead_crypto::digest::sha256;
+use keystead_review_api::IF_POLICY_HEADER;
+use keystead_types::lower_hex;
 
-use super::Direction;
-use super::identity::{Identity, Kind};
-use super::statements::{Change, statements};
-use crate::access::listing::ACCESS_DENIED;
-use crate::access::setup::POLICY_NAME;
+use super::identity::Identity;
 
-/// A larger key policy is written without line breaks.
-const MAX_KEY_POLICY_BYTES: usize = 32 * 1024;
 /// The inline policy of `--list-keys`.
-const LISTING_POLICY: &str = "list-keys";
+pub(super) const LISTING_POLICY: &str = "list-keys";
 
-pub(super) enum Edit {
+pub(super) enum Place {
     KeyPolicy {
         key_arn: String,
-        /// The version of the policy that `text` was made from.
+        /// The version of the policy that was read.
         version: String,
-        text: String,
     },
+    /// The inline policy that gives the use of the key.
+    InlineUse {
+        name: String,
+    },
+    Listing,
+}
+
+pub(super) struct Edit {
+    pub place: Place,
+    /// Names the policy in a sentence.
+    pub description: String,
+    /// Absent if the policy does not exist yet.
+    pub earlier_text: Option<String>,
     /// Without a text, the policy is deleted.
-    InlinePolicy { identity: Identity, name: String, text: Option<String> },
-}
-
-/// Returns nothing if the caller may not read the policy, or if the key is of another account.
-pub(super) async fn read_key_policy(backend: &Backend, key_arn: &str) -> Result<Option<KeyPolicy>> {
-    let found = backend.review(&GetKeyDetails { key_id: key_arn.into() }).await?;
-    Ok(found.key.and_then(|key| key.policy))
-}
-
-pub(super) fn of_key_policy(
-    key_arn: &str,
-    present: Option<KeyPolicy>,
-    identity: &Identity,
-    change: &Change,
-) -> Result<Option<Edit>> {
-    const UNREADABLE: &str =
-        "the key policy can only be read for a key of your own account, and with kms:GetKeyPolicy";
-    let Some(principal) = identity.in_key_policy() else { return Ok(None) };
-    let Some(KeyPolicy { text, version }) = present else {
-        ensure!(change.direction == Direction::Disallow, "nothing was changed: {UNREADABLE}");
-        warn([format!("{UNREADABLE}; it stays as it is, and may still allow the use")]);
-        return Ok(None);
-    };
-    Ok(change.of_key_policy(&text, principal)?.map(|policy| {
-        let text = Some(to_text(&policy)).filter(|text| text.len() <= MAX_KEY_POLICY_BYTES);
-        Edit::KeyPolicy {
-            key_arn: key_arn.to_owned(),
-            version,
-            text: text.unwrap_or_else(|| policy.to_string()),
-        }
-    }))
-}
-
-/// A group has a policy for each key, and so has a role of `provider connect`. `user create --key` and
-/// `app create` write one for all keys.
-pub(super) async fn of_inline_policies(
-    client: &Client,
-    key: &KeyMetadata,
-    identity: &Identity,
-    change: &Change,
-) -> Result<Vec<Edit>> {
-    let of_key = format!("use-key-{}", key.key_id());
-    let name = match (identity.kind, change.direction) {
-        (Kind::Group, _) | (Kind::Role, Direction::Disallow) => of_key,
-        (Kind::User, Direction::Disallow) => POLICY_NAME.to_owned(),
-        (Kind::User | Kind::Role, Direction::Allow) => return Ok(Vec::new()),
-    };
-    let present = match read_inline(client, identity, &name).await {
-        Err(error) if identity.kind != Kind::Group && error_code(&error) == Some(ACCESS_DENIED) => {
-            warn([format!(
-                "the policy {name} of {} may still allow the use, and stays as it is: {error}",
-                identity.name
-            )]);
-            return Ok(Vec::new());
-        }
-        present => present?,
-    };
-    Ok(Vec::from_iter(change.of_inline_policy(present.as_deref(), key.arn())?.map(|mut policy| {
-        let text = (!statements(&mut policy).is_empty()).then(|| policy.to_string());
-        Edit::InlinePolicy { identity: identity.clone(), name, text }
-    })))
-}
-
-pub(super) async fn of_listing(
-    client: &Client,
-    identity: &Identity,
-    direction: Direction,
-) -> Result<Option<Edit>> {
-    let statement = json!({ "Effect": "Allow", "Action": ["kms:ListKeys", "kms:ListAliases"], "Resource": "*" });
-    let ours = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
-    let present = read_inline(client, identity, LISTING_POLICY).await?;
-    ensure!(
-        present.as_ref().is_none_or(|present| *present == ours),
-        "{} has a policy {LISTING_POLICY} that this command did not write; nothing was changed",
-        identity.name
-    );
-    let text = (direction == Direction::Allow).then_some(ours);
-    Ok((text != present).then(|| Edit::InlinePolicy {
-        identity: identity.clone(),
-        name: LISTING_POLICY.into(),
-        text,
-    }))
-}
-
-async fn read_inline(client: &Client, identity: &Identity, name: &str) -> Result<Option<String>> {
-    let names = identity.kind.names();
-    match client
-        .call_iam(names.get_policy, &[(names.parameter, &identity.name), ("PolicyName", name)])
-        .await
-    {
-        Ok(answer) => Ok(Some(
-            percent_decode_str(json_string_field(&answer, "PolicyDocument"))
-                .decode_utf8()?
-                .into_owned(),
-        )),
-        Err(error) if error_code(&error) == Some("NoSuchEntity") => Ok(None),
-        Err(error) => Err(error),
-    }
+    pub text: Option<String>,
+    /// The principals that leave a key policy because they do not exist.
+    pub dropped_principals: Vec<String>,
 }
 
 impl Edit {
-    pub async fn make(&self, client: &Client) -> Result<()> {
-        match self {
-            Self::KeyPolicy { key_arn, version, text } => {
+    /// Writes the policy, on the condition that it is still the one that was read.
+    pub async fn write(&self, client: &Client, identity: &Identity) -> Result<()> {
+        match &self.place {
+            Place::KeyPolicy { key_arn, version } => {
                 let request = PutKeyPolicyRequest {
                     key_id: Some(key_arn.clone()),
                     policy_name: Some("default".into()),
-                    policy: Some(text.clone()),
+                    policy: self.text.clone(),
                     ..Default::default()
                 };
                 Backend::of_client(client).if_policy(version).send_change(&request).await?;
+                Ok(())
             }
-            Self::InlinePolicy { identity, name, text } => {
-                let names = identity.kind.names();
-                let mut fields =
-                    vec![(names.parameter, identity.name.as_str()), ("PolicyName", name)];
-                fields.extend(text.as_deref().map(|text| ("PolicyDocument", text)));
-                let action = if text.is_some() { names.put_policy } else { names.delete_policy };
-                match client.change_iam(action, &fields).await {
-                    // Another command has deleted the policy meanwhile.
-                    Err(error) if text.is_none() && error_code(&error) == Some("NoSuchEntity") => {}
-                    changed => drop(changed?),
-                }
-            }
+            Place::InlineUse { name } => self.write_inline(client, identity, name).await,
+            Place::Listing => self.write_inline(client, identity, LISTING_POLICY).await,
         }
-        Ok(())
     }
-}
 
-impl fmt::Display for Edit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::KeyPolicy { .. } => f.write_str("the key policy"),
-            Self::InlinePolicy { identity, name, .. } => {
-                write!(f, "the policy {name} of {} {}", identity.kind.names().noun, identity.name)
+    async fn write_inline(&self, client: &Client, identity: &Identity, name: &str) -> Result<()> {
+        let names = identity.iam_names();
+        let mut fields = vec![(names.parameter, identity.name.as_str()), ("PolicyName", name)];
+        fields.extend(self.text.as_deref().map(|text| ("PolicyDocument", text)));
+        let action = if self.text.is_some() { names.put_policy } else { names.delete_policy };
+        let earlier_text = self.earlier_text.as_deref().unwrap_or_default();
+        let version = lower_hex(&sha256(earlier_text.as_bytes()));
+        let condition = Some((IF_POLICY_HEADER, version.as_str()));
+        match client.change_iam_with_header(action, &fields, condition).await {
+            // An earlier release ignores the condition, and another command has deleted the policy.
+            Err(error) if self.text.is_none() && error_code(&error) == Some("NoSuchEntity") => {
+                Ok(())
             }
+            changed => changed.map(drop),
         }
     }
 }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::IamLists;
+use keystead_review_api::{HolderKind, SupposedInlinePolicy};
 use keystead_terminal::prompt::warn;
 use keystead_types::{GroupName, PARTITION, RoleName, UserName};
 
@@ -24,13 +25,6 @@ pub(super) struct IdentityArguments {
     role: Option<RoleName>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    User,
-    Group,
-    Role,
-}
-
 /// The names that IAM has for one kind of identity.
 pub(super) struct IamNames {
     pub noun: &'static str,
@@ -40,29 +34,11 @@ pub(super) struct IamNames {
     pub delete_policy: &'static str,
 }
 
-impl Kind {
-    pub fn names(self) -> IamNames {
-        let [noun, parameter, get_policy, put_policy, delete_policy] = match self {
-            Self::User => {
-                ["user", "UserName", "GetUserPolicy", "PutUserPolicy", "DeleteUserPolicy"]
-            }
-            Self::Group => {
-                ["group", "GroupName", "GetGroupPolicy", "PutGroupPolicy", "DeleteGroupPolicy"]
-            }
-            Self::Role => {
-                ["role", "RoleName", "GetRolePolicy", "PutRolePolicy", "DeleteRolePolicy"]
-            }
-        };
-        IamNames { noun, parameter, get_policy, put_policy, delete_policy }
-    }
-}
-
-#[derive(Clone)]
 pub(super) struct Identity {
-    pub kind: Kind,
+    pub kind: HolderKind,
     pub name: String,
-    /// The ARN of the user or the role, or those of the group's members.
-    pub principals: Vec<String>,
+    /// The ARN by which a key policy names the user or the role. It cannot name a group.
+    pub arn: Option<String>,
 }
 
 impl Identity {
@@ -74,52 +50,74 @@ impl Identity {
     ) -> Result<Self> {
         let (kind, name, action, member) = match &arguments {
             IdentityArguments { user: Some(name), .. } => {
-                (Kind::User, name.as_str(), "GetUser", "User")
+                (HolderKind::User, name.as_str(), "GetUser", "User")
             }
             IdentityArguments { role: Some(name), .. } => {
-                (Kind::Role, name.as_str(), "GetRole", "Role")
+                (HolderKind::Role, name.as_str(), "GetRole", "Role")
             }
-            IdentityArguments { group, .. } => (
-                Kind::Group,
-                group.as_ref().context("name a user, a group or a role")?.as_str(),
-                "GetGroup",
-                "Users",
-            ),
+            IdentityArguments { group, .. } => {
+                let name = group.as_ref().context("name a user, a group or a role")?.as_str();
+                let fields = [("GroupName", name), ("MaxItems", "1")];
+                client.call_iam("GetGroup", &fields).await.context("nothing was changed")?;
+                return Ok(Self { kind: HolderKind::Group, name: name.to_owned(), arn: None });
+            }
         };
-        let fields = [(kind.names().parameter, name)];
-        let found = match kind {
-            Kind::Group => client.list_iam(action, &fields, member).await,
-            _ => client.call_iam(action, &fields).await.map(|answer| vec![answer[member].clone()]),
-        };
-        let principals: Vec<_> = match found {
-            Ok(found) => found.iter().map(|one| json_string_field(one, "Arn").to_owned()).collect(),
+        let identity = Self { kind, name: name.to_owned(), arn: None };
+        let names = identity.iam_names();
+        let arn = match client.call_iam(action, &[(names.parameter, name)]).await {
+            Ok(answer) => json_string_field(&answer[member], "Arn").to_owned(),
             // The administrator of a key may have no permission in IAM.
-            Err(error) if kind != Kind::Group && error_code(&error) == Some(ACCESS_DENIED) => {
-                let start = format!(
-                    "arn:{PARTITION}:iam::{}:{}/",
-                    client.account().await?,
-                    kind.names().noun
-                );
+            Err(error) if error_code(&error) == Some(ACCESS_DENIED) => {
+                let start =
+                    format!("arn:{PARTITION}:iam::{}:{}/", client.account().await?, names.noun);
                 // Most ARNs have no path, and the cluster refuses a key policy that names nobody.
                 let guessed = (direction == Direction::Allow).then(|| format!("{start}{name}"));
                 let arn = key_policy.and_then(|policy| find_arn(policy, &start, name)).or(guessed);
-                vec![arn.ok_or_else(|| {
+                arn.ok_or_else(|| {
                     error.context(format!(
                         "nothing was changed: the key policy does not name {name}"
                     ))
-                })?]
+                })?
             }
             Err(error) => return Err(error.context("nothing was changed")),
         };
-        if principals.is_empty() {
-            warn([format!("group {name} has no members")]);
-        }
-        Ok(Self { kind, name: name.to_owned(), principals })
+        Ok(Self { arn: Some(arn), ..identity })
     }
 
-    /// Returns the ARN by which a key policy names this identity. It cannot name a group.
-    pub fn in_key_policy(&self) -> Option<&str> {
-        self.principals.first().filter(|_| self.kind != Kind::Group).map(String::as_str)
+    /// Returns the ARN of the user or the role, or those of the group's members.
+    pub async fn principals(&self, client: &Client) -> Result<Vec<String>> {
+        if let Some(arn) = &self.arn {
+            return Ok(vec![arn.clone()]);
+        }
+        let members = client.list_iam("GetGroup", &[("GroupName", &self.name)], "Users").await?;
+        if members.is_empty() {
+            warn([format!("group {} has no members", self.name)]);
+        }
+        Ok(members.iter().map(|member| json_string_field(member, "Arn").to_owned()).collect())
+    }
+
+    pub fn iam_names(&self) -> IamNames {
+        let [noun, parameter, get_policy, put_policy, delete_policy] = match self.kind {
+            HolderKind::User => {
+                ["user", "UserName", "GetUserPolicy", "PutUserPolicy", "DeleteUserPolicy"]
+            }
+            HolderKind::Group => {
+                ["group", "GroupName", "GetGroupPolicy", "PutGroupPolicy", "DeleteGroupPolicy"]
+            }
+            HolderKind::Role => {
+                ["role", "RoleName", "GetRolePolicy", "PutRolePolicy", "DeleteRolePolicy"]
+            }
+        };
+        IamNames { noun, parameter, get_policy, put_policy, delete_policy }
+    }
+
+    pub fn supposing(&self, policy_name: &str, text: Option<String>) -> SupposedInlinePolicy {
+        SupposedInlinePolicy {
+            holder_kind: self.kind,
+            holder_name: self.name.clone(),
+            name: policy_name.to_owned(),
+            text,
+        }
     }
 }
 

@@ -2,10 +2,14 @@
 //! it back.
 //!
 //! A user or a role is named in the key policy, as AWS's console names a key user. That works whatever
-//! else the key policy says, and a condition on the policy's version keeps concurrent changes apart. A key
-//! policy cannot name a group, so a group gets an inline policy for each key.
+//! else the key policy says. A key policy cannot name a group, so a group gets an inline policy for each
+//! key. A condition on each policy's version keeps concurrent changes apart.
+//!
+//! The analysis of a large account takes long, so it comes after the change. The cluster then supposes
+//! the earlier policies to tell who had access before.
 
 mod edit;
+mod editor;
 mod identity;
 mod outcome;
 mod report;
@@ -13,26 +17,22 @@ mod statements;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::Args;
 use keystead_api::kms::KeyMetadata;
-use keystead_aws_client::{Client, error_code};
+use keystead_aws_client::Client;
 use keystead_cluster_client::{Backend, Kms};
+use keystead_review_api::{GetCaller, SupposedPolicies};
+use keystead_state::KEY_USE_VERSION;
 use keystead_terminal::prompt::warn;
 
 use super::key_permissions::choose_actions;
-use edit::Edit;
+use edit::{Edit, Place};
+use editor::Editor;
 use identity::{Identity, IdentityArguments};
 use outcome::Access;
 use report::Report;
 use statements::Change;
-
-/// How often a policy is read again if somebody else changes it meanwhile.
-const MAX_ATTEMPTS: usize = 20;
-/// Far longer than another command takes from its read of a policy to its write.
-const TIME_FOR_OTHER_WRITES: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub struct KeyUseArguments {
@@ -80,91 +80,90 @@ pub async fn run(
         )]);
     }
     let backend = &Backend::of_client(client);
-    let policy = edit::read_key_policy(backend, key.arn()).await?;
+    let policy = editor::read_key_policy(backend, key.arn()).await?;
     let text = policy.as_ref().map(|policy| policy.text.as_str());
     let identity = Identity::find(client, arguments.identity, direction, text).await?;
-    let mut report = Report::new(key.arn(), arguments.plan, other_regions(&key));
-    let before = report.note_gap(Access::read(backend, key.arn(), &change).await);
-    let in_key_policy = edit::of_key_policy(key.arn(), policy, &identity, &change)?;
-    let mut inline = edit::of_inline_policies(client, &key, &identity, &change).await?;
-    let has_inline_use = !inline.is_empty();
+    let editor = Editor { client, key: &key, identity: &identity, change: &change };
+    let mut edits = Vec::from_iter(editor.of_key_policy(policy)?);
+    edits.extend(editor.of_inline_use().await?);
     if arguments.list_keys {
-        inline.extend(edit::of_listing(client, &identity, direction).await?);
+        edits.extend(editor.of_listing().await?);
     }
 
+    let mut report = Report::new(key.arn(), arguments.plan, other_regions(&key));
+    let read_access = |supposing| Access::read(backend, key.arn(), &change, supposing);
     if arguments.plan {
-        report.changed_policies =
-            in_key_policy.iter().chain(&inline).map(Edit::to_string).collect();
-        before.inspect(|before| report.add_plan(before, &identity.principals));
+        edits.iter().for_each(|edit| report.add_edit(edit));
+        let principals = identity.principals(client).await?;
+        if let Some(present) = report.note_gap(read_access(None).await) {
+            report.add_plan(&present, &principals);
+        }
+        report.print_changed_policies(json)?;
         return report.print(json, direction);
     }
-    let in_key_policy =
-        change_key_policy(client, key.arn(), in_key_policy, &identity, &change).await?;
-    report.changed_policies.extend(in_key_policy.iter().map(Edit::to_string));
-    for edit in &inline {
-        edit.make(client).await.with_context(|| match report.changed_policies.join(", ") {
-            done if done.is_empty() => format!("change {edit}"),
-            done => format!("change {edit}; already changed: {done}"),
-        })?;
-        report.changed_policies.push(edit.to_string());
+
+    // An earlier cluster can neither suppose policies nor check the version of an inline policy.
+    let is_earlier_cluster = !edits.is_empty() && !has_key_use_version(backend).await;
+    let mut before = None;
+    if is_earlier_cluster {
+        before = report.note_gap(read_access(None).await);
     }
-    if direction == Direction::Disallow && has_inline_use {
-        remove_until_gone(client, &key, &identity, &change).await?;
+    let made = make_all(&editor, edits, &mut report).await?;
+    if is_earlier_cluster {
+        editor.check_unconditional_writes(&made).await?;
     }
-    if let Some(before) = before
-        && let Some(after) = report.note_gap(Access::read(backend, key.arn(), &change).await)
+    report.print_changed_policies(json)?;
+
+    if let Some(principals) = report.note_gap(identity.principals(client).await)
+        && let Some(after) = report.note_gap(read_access(None).await)
     {
+        if !is_earlier_cluster && let Some(earlier) = earlier_policies(&made, &identity) {
+            before = report.note_gap(read_access(Some(earlier)).await);
+        }
+        // Without the earlier access, the report claims no gain and no loss.
+        let before = before.as_ref().unwrap_or(&after);
         match direction {
-            Direction::Allow => {
-                report.add_gains(backend, &before, &after, &identity.principals).await
-            }
-            Direction::Disallow => report.add_losses(&before, &after, &identity.principals),
+            Direction::Allow => report.add_gains(backend, before, &after, &principals).await,
+            Direction::Disallow => report.add_losses(before, &after, &principals),
         }
     }
     report.print(json, direction)
 }
 
-/// Returns the edit that was made in the end, if one was still needed.
-async fn change_key_policy(
-    client: &Client,
-    key_arn: &str,
-    mut edit: Option<Edit>,
-    identity: &Identity,
-    change: &Change,
-) -> Result<Option<Edit>> {
-    let mut attempts = 0;
-    while let Some(next) = &edit {
-        attempts += 1;
-        match next.make(client).await {
-            Err(error)
-                if error_code(&error) == Some("ConflictException") && attempts < MAX_ATTEMPTS =>
-            {
-                let policy = edit::read_key_policy(&Backend::of_client(client), key_arn).await?;
-                edit = edit::of_key_policy(key_arn, policy, identity, change)?;
-            }
-            made => return made.map(|()| edit),
-        }
-    }
-    Ok(None)
+async fn has_key_use_version(backend: &Backend) -> bool {
+    let caller = backend.review(&GetCaller {}).await;
+    caller.is_ok_and(|caller| caller.cluster_version >= Some(KEY_USE_VERSION))
 }
 
-/// IAM has no conditional write. Another command that has read the same inline policy may write the
-/// removed statement back, so this one waits for such writes and removes it again.
-async fn remove_until_gone(
-    client: &Client,
-    key: &KeyMetadata,
-    identity: &Identity,
-    change: &Change,
-) -> Result<()> {
-    for _ in 0..MAX_ATTEMPTS {
-        tokio::time::sleep(TIME_FOR_OTHER_WRITES).await;
-        let Some(edit) = edit::of_inline_policies(client, key, identity, change).await?.pop()
-        else {
-            return Ok(());
+/// Returns the edits that were made in the end.
+async fn make_all(editor: &Editor<'_>, edits: Vec<Edit>, report: &mut Report) -> Result<Vec<Edit>> {
+    let mut made = Vec::new();
+    for edit in edits {
+        let failure = match report.changed_policies.join(", ") {
+            done if done.is_empty() => format!("change {}", edit.description),
+            done => format!("change {}; already changed: {done}", edit.description),
         };
-        edit.make(client).await?;
+        if let Some(edit) = editor.make(edit).await.context(failure)? {
+            report.add_edit(&edit);
+            made.push(edit);
+        }
     }
-    bail!("somebody keeps writing the use of this key back into a policy of {}", identity.name)
+    Ok(made)
+}
+
+/// Returns what the edits have replaced, if it bears on the use of the key.
+fn earlier_policies(made: &[Edit], identity: &Identity) -> Option<SupposedPolicies> {
+    let mut earlier = SupposedPolicies::default();
+    for edit in made {
+        match &edit.place {
+            Place::KeyPolicy { .. } => earlier.key_policy = edit.earlier_text.clone(),
+            Place::InlineUse { name } => {
+                earlier.inline_policy = Some(identity.supposing(name, edit.earlier_text.clone()));
+            }
+            Place::Listing => {}
+        }
+    }
+    (earlier != SupposedPolicies::default()).then_some(earlier)
 }
 
 fn other_regions(key: &KeyMetadata) -> Vec<String> {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, ensure};
 use keystead_cluster_client::words::is_use;
 use keystead_cluster_client::{Backend, pager};
-use keystead_review_api::{ExplainAccess, ListKeyAccess, PrincipalAccess, PrincipalKind, Right};
+use keystead_review_api::{
+    ExplainAccess, ListKeyAccess, PrincipalAccess, PrincipalKind, Right, SupposedPolicies,
+};
 use serde::Serialize;
 
 use super::Direction;
@@ -38,10 +40,19 @@ pub(super) struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    pub async fn read(backend: &Backend, key_arn: &'a str, change: &'a Change) -> Result<Self> {
+    pub async fn read(
+        backend: &Backend,
+        key_arn: &'a str,
+        change: &'a Change,
+        supposing: Option<SupposedPolicies>,
+    ) -> Result<Self> {
+        let supposing = &supposing;
         let rows = pager::all("ListKeyAccess", |marker| async move {
-            let request =
-                ListKeyAccess { key_id: key_arn.into(), marker: marker.unwrap_or_default() };
+            let request = ListKeyAccess {
+                key_id: key_arn.into(),
+                marker: marker.unwrap_or_default(),
+                supposing: supposing.clone(),
+            };
             let page = backend.review(&request).await?;
             Ok((page.principals, page.next_principal))
         })

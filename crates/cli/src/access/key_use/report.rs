@@ -8,6 +8,7 @@ use keystead_terminal::prompt::warn;
 use serde_json::json;
 
 use super::Direction;
+use super::edit::Edit;
 use super::outcome::{Access, Row};
 
 #[derive(Default)]
@@ -34,6 +35,17 @@ impl Report {
     /// A failure of the analysis is only a gap in the report, because the change does not need it.
     pub fn note_gap<T>(&mut self, analysis: Result<T>) -> Option<T> {
         analysis.inspect_err(|error| self.gap = Some(format!("{error:#}"))).ok()
+    }
+
+    pub fn add_edit(&mut self, edit: &Edit) {
+        self.changed_policies.push(edit.description.clone());
+        if !edit.dropped_principals.is_empty() {
+            warn([format!(
+                "a new key policy can name only principals that exist in this Region, so this change \
+                 also removes {}",
+                joined(&edit.dropped_principals)
+            )]);
+        }
     }
 
     pub fn add_plan(&mut self, before: &Access<'_>, principals: &[String]) {
@@ -65,6 +77,19 @@ impl Report {
         self.foreign_principals = after.foreign_principals();
     }
 
+    /// Prints the first line of the text, which need not wait for the analysis.
+    pub fn print_changed_policies(&self, json: bool) -> Result<()> {
+        if json {
+            return Ok(());
+        }
+        let policies = self.changed_policies.join(" and ");
+        print_escaped(&match (policies.is_empty(), self.is_plan) {
+            (true, _) => "No statement that this command can edit needs a change.".to_owned(),
+            (false, true) => format!("This would change {policies}."),
+            (false, false) => format!("Changed {policies}."),
+        })
+    }
+
     pub fn print(&self, json: bool, direction: Direction) -> Result<()> {
         warn(self.gap.iter().map(|gap| {
             format!("it is not known who gains or loses, or what other policies allow: {gap}")
@@ -94,12 +119,7 @@ impl Report {
     }
 
     fn sentences(&self, direction: Direction) -> Vec<String> {
-        let policies = self.changed_policies.join(" and ");
-        let mut lines = vec![match (policies.is_empty(), self.is_plan) {
-            (true, _) => "No statement that this command can edit needs a change.".to_owned(),
-            (false, true) => format!("This would change {policies}."),
-            (false, false) => format!("Changed {policies}."),
-        }];
+        let mut lines = Vec::new();
         let verb = if direction == Direction::Allow { "gain" } else { "lose" };
         if self.changes.is_empty() && self.gap.is_none() {
             lines.push(format!("Nobody {verb}s an action on the key."));

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use keystead_policy::NamedPrincipal;
 use serde_json::{Value, json};
 
 use super::Direction;
@@ -39,11 +40,9 @@ impl Change {
         };
         let template =
             json!({ "Sid": SID, "Effect": "Allow", "Principal": { "AWS": [] }, "Resource": "*" });
-        if !self.apply(&mut policy, &is_ours, template, "/Principal/AWS", principal) {
-            return Ok(None);
-        }
-        statements(&mut policy).retain_mut(remove_deleted_principals);
-        Ok(Some(policy))
+        Ok(self
+            .apply(&mut policy, &is_ours, template, "/Principal/AWS", principal)
+            .then_some(policy))
     }
 
     /// Like [`Self::of_key_policy`], for an inline policy, which may not exist yet or end up empty.
@@ -168,19 +167,39 @@ fn retain(list: &mut Value, keeps: impl Fn(&str) -> bool) {
     }
 }
 
-/// The unique id of a deleted user or role stands for nobody, and no new policy may have one. Returns
-/// whether the statement still applies to anybody.
-fn remove_deleted_principals(statement: &mut Value) -> bool {
-    let Some(principal) = statement.get_mut("Principal").and_then(Value::as_object_mut) else {
-        return true;
-    };
-    if let Some(names) = principal.get_mut("AWS") {
-        retain(names, |name| !is_unique_id(name));
-    }
-    principal.retain(|_, names| *names != json!([]));
-    !principal.is_empty()
+/// Removes the `missing` principals, which no new policy may name. Returns those that it found.
+pub(super) fn drop_principals(policy: &mut Value, missing: &[String]) -> Vec<String> {
+    let missing = Vec::from_iter(missing.iter().flat_map(|name| NamedPrincipal::parse_aws(name)));
+    let is_missing =
+        |name: &str| NamedPrincipal::parse_aws(name).is_ok_and(|it| missing.contains(&it));
+    let mut dropped = BTreeSet::new();
+    statements(policy).retain_mut(|statement| {
+        let Some(statement) = statement.as_object_mut() else { return true };
+        let is_negated = statement.contains_key("NotPrincipal");
+        let element = if is_negated { "NotPrincipal" } else { "Principal" };
+        let Some(kinds) = statement.get_mut(element).and_then(Value::as_object_mut) else {
+            return true;
+        };
+        if let Some(names) = kinds.get_mut("AWS") {
+            dropped.extend(
+                texts(names).into_iter().filter(|name| is_missing(name)).map(str::to_owned),
+            );
+            retain(names, |name| !is_missing(name));
+        }
+        kinds.retain(|_, names| *names != json!([]));
+        let names_nobody = kinds.is_empty();
+        if names_nobody && is_negated {
+            // A Deny that exempts nobody applies to everybody.
+            statement.remove(element);
+            statement.insert("Principal".into(), json!("*"));
+        }
+        !names_nobody || is_negated
+    });
+    Vec::from_iter(dropped)
 }
 
-fn is_unique_id(principal: &str) -> bool {
-    principal.starts_with("AIDA") || principal.starts_with("AROA")
+pub(super) fn unique_ids(policy: &str) -> Vec<String> {
+    let is_id =
+        |text: &&str| matches!(NamedPrincipal::parse_aws(text), Ok(NamedPrincipal::UniqueId(_)));
+    policy.split('"').filter(is_id).map(str::to_owned).collect()
 }

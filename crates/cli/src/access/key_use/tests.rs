@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::Direction::{self, Allow, Disallow};
-use super::statements::Change;
+use super::statements::{Change, drop_principals};
 use crate::access::key_permissions::choose_actions;
 
 const ANN: &str = "arn:aws:iam::111122223333:user/ann";
@@ -71,13 +71,24 @@ fn a_statement_that_somebody_has_changed_is_neither_joined_nor_left() {
 }
 
 #[test]
-fn a_deleted_user_leaves_the_policy_with_the_next_change() {
-    let administrators = |names: Value| json!({ "Effect": "Allow", "Principal": { "AWS": names }, "Action": "kms:*", "Resource": "*" });
-    let deleted = "AIDAAAAAAAAAAAAAAAAAA";
-    let start =
-        policy(&[administrators(json!([deleted, BOB])), key_users(&[deleted], &["kms:Encrypt"])]);
-    let expected = policy(&[administrators(json!([BOB])), key_users(&[ANN], &["kms:Decrypt"])]);
-    assert_eq!(edited(&start, Allow, ANN, &["Decrypt"]), Some(expected));
+fn only_the_missing_principals_leave_a_policy() {
+    const DELETED: &str = "AIDAAAAAAAAAAAAAAAAAA";
+    const ALIVE: &str = "AIDABBBBBBBBBBBBBBBBB";
+    let denial = |element: &str, names: Value| json!({ "Effect": "Deny", element: names, "Action": "kms:Sign", "Resource": "*" });
+    let mut edited = policy(&[
+        key_users(&[DELETED], &["kms:Encrypt"]),
+        denial("Principal", json!({ "AWS": [DELETED, ALIVE, "arn:aws:iam::444455556666:root"] })),
+        denial("NotPrincipal", json!({ "AWS": [DELETED, BOB] })),
+        denial("NotPrincipal", json!({ "AWS": DELETED })),
+    ]);
+    let dropped = drop_principals(&mut edited, &[DELETED.into(), "444455556666".into()]);
+    assert_eq!(dropped, [DELETED, "arn:aws:iam::444455556666:root"]);
+    let expected = policy(&[
+        denial("Principal", json!({ "AWS": [ALIVE] })),
+        denial("NotPrincipal", json!({ "AWS": [BOB] })),
+        denial("Principal", json!("*")),
+    ]);
+    assert_eq!(edited, expected);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use keystead_aws_client::Client;
 use keystead_policy::action;
+use keystead_state::limits::KEY_USE_POLICY_PREFIX;
 use keystead_types::RoleName;
 use serde_json::{Value, json};
 
@@ -50,7 +51,8 @@ pub(super) async fn wanted<'a>(
         let found = KeyPermissions::for_existing_key(client, key, &[]).await?;
         let id = found.key_arn.rsplit('/').next().unwrap_or_default();
         let words = format!("{} on {}", found.actions.join(", "), found.key_arn);
-        let (name, document) = (format!("use-key-{id}"), document(found.statement()));
+        let (name, document) =
+            (format!("{KEY_USE_POLICY_PREFIX}{id}"), document(found.statement()));
         keys.push(Permission::Inline { name, document, words });
     }
     let of_auditors = vec![
