@@ -3,6 +3,8 @@
 //! Every statement is evaluated for every request, so `explain` only has to run the same evaluation
 //! with a callback that records each result.
 
+use std::borrow::Cow;
+
 use smallvec::{SmallVec, smallvec};
 
 use crate::caller::{PrincipalMatch, Principals};
@@ -11,8 +13,8 @@ use crate::document::{Document, Effect, Statement};
 use crate::elements::PatternElement;
 use crate::kind::Kind;
 use crate::query::{
-    DecidedBy, ExplanationEntry, Grant, ImplicitDenyReason, Mismatch, NamedDocument, Policies,
-    PolicySource, Query, StatementRef, Verdict,
+    ActionBuffer, DecidedBy, ExplanationEntry, Grant, ImplicitDenyReason, Mismatch, NamedDocument,
+    Policies, PolicySource, Query, StatementRef, Verdict,
 };
 use crate::rules::{RulesVersion, is_owner_only};
 use crate::withheld_iam::{self, Coverage};
@@ -67,7 +69,7 @@ impl<'a> Matches<'a> {
 
 struct Evaluation<'q, 'w, W> {
     query: &'q Query<'q>,
-    action: String,
+    action: Cow<'q, str>,
     /// Whether the rule of [`withheld_iam`] applies to the action.
     manages_identities: bool,
     on_step: &'w mut W,
@@ -79,7 +81,8 @@ pub(crate) fn blocking_boundary_or_session(
     policies: &Policies<'_>,
 ) -> Option<ImplicitDenyReason> {
     let mut unwatched = |_: ExplanationEntry<'_>| {};
-    let mut run = Evaluation::new(query, &mut unwatched);
+    let mut buffer = [0; _];
+    let mut run = Evaluation::new(query, &mut buffer, &mut unwatched);
     let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
     let session = run.match_policies(PolicySource::Session, policies.session);
     let limits = PermissionLimits::new(policies, boundary, session);
@@ -94,7 +97,8 @@ fn evaluate<'a>(
     policies: &Policies<'a>,
     mut on_step: impl FnMut(ExplanationEntry<'a>),
 ) -> Verdict<'a> {
-    let mut run = Evaluation::new(query, &mut on_step);
+    let mut buffer = [0; _];
+    let mut run = Evaluation::new(query, &mut buffer, &mut on_step);
     let identity = run.match_policies(PolicySource::Identity, policies.identity);
     let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
     let session = run.match_policies(PolicySource::Session, policies.session);
@@ -109,10 +113,7 @@ fn evaluate<'a>(
         return Verdict::ExplicitDeny(statement);
     }
     let foreign = query.caller.account() != Some(query.owner);
-    if foreign
-        && query.rules != RulesVersion::Version8
-        && is_owner_only(&query.action.to_ascii_lowercase())
-    {
+    if foreign && query.rules != RulesVersion::Version8 && is_owner_only(&run.action) {
         return Verdict::ImplicitDeny(ImplicitDenyReason::SameAccount);
     }
     let limits = PermissionLimits::new(policies, boundary, session);
@@ -245,8 +246,8 @@ fn verdict_from_paths<'a>(
 }
 
 impl<'q, 'w, W> Evaluation<'q, 'w, W> {
-    fn new(query: &'q Query<'q>, on_step: &'w mut W) -> Self {
-        let action = query.action.to_ascii_lowercase();
+    fn new(query: &'q Query<'q>, buffer: &'q mut ActionBuffer, on_step: &'w mut W) -> Self {
+        let action = query.lowercase_action(buffer);
         let manages_identities = withheld_iam::concerns(&action);
         Self { query, action, manages_identities, on_step }
     }

@@ -15,7 +15,8 @@ pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 /// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].
 pub fn decision_step_bound(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
     let mut meter = StepCounter(0);
-    let action = query.action.to_ascii_lowercase();
+    let mut buffer = [0; _];
+    let action = query.lowercase_action(&mut buffer);
     let manages_identities = withheld_iam::concerns(&action);
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     for document in attached.map(|attached| attached.document).chain(policies.resource) {

@@ -1,5 +1,7 @@
 //! The inputs and the results of a decision: queries, policies, grants and verdicts.
 
+use std::borrow::Cow;
+
 use keystead_types::AccountId;
 
 use crate::caller::{Caller, NamedPrincipal};
@@ -22,6 +24,21 @@ pub struct Query<'a> {
     /// The request's encryption context, for the constraints of grants.
     pub encryption_context: &'a [(&'a str, &'a str)],
     pub rules: RulesVersion,
+}
+
+/// Has room for the name of every declared action.
+pub(crate) type ActionBuffer = [u8; 64];
+
+impl Query<'_> {
+    /// Returns the action in lower case. Each request needs that twice, so it avoids an allocation.
+    pub(crate) fn lowercase_action<'b>(&self, buffer: &'b mut ActionBuffer) -> Cow<'b, str> {
+        let copy = buffer.get_mut(..self.action.len()).and_then(|bytes| {
+            bytes.copy_from_slice(self.action.as_bytes());
+            bytes.make_ascii_lowercase();
+            str::from_utf8(bytes).ok()
+        });
+        copy.map_or_else(|| self.action.to_ascii_lowercase().into(), Cow::Borrowed)
+    }
 }
 
 /// A policy with the name that explanations show for it.

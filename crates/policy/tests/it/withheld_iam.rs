@@ -153,6 +153,16 @@ fn a_denial_names_the_kind_of_policy_that_withholds_iam() {
     }
 }
 
+#[test]
+fn neither_the_case_nor_the_length_of_an_action_matters() {
+    let power = [allow_except("iam:*")];
+    assert!(!is_allowed(&case(&REVOKE.to_uppercase(), &power, &[], &[])));
+    for length in [60, 61, 200] {
+        let action = format!("IAM:{}", "A".repeat(length));
+        assert!(!is_allowed(&case(&action, &power, &[], &[])));
+    }
+}
+
 fn random_statement(rng: &mut Rng) -> Value {
     let patterns = ["*", "iam:*", "iam:Get*", "keystead:*", "keystead:List*", REVOKE, "kms:*"];
     let mut one = match rng.u8(..8) {
