@@ -12,7 +12,7 @@ mod verification;
 
 pub use coverage::{Coverage, gap_to_json};
 pub use search::{SearchEnd, coverage_since, next_page, search};
-pub use trace::{Change, Credential, Start, Trace, trace};
+pub use trace::{Change, Credential, Start, Trace, made_credential, trace};
 pub use transport::{Transport, ask};
 pub use usage::{KeyUsage, UsageQuery, key_usage};
 pub use verification::{Verified, verify_member};

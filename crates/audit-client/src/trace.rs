@@ -103,7 +103,6 @@ pub async fn trace(
 ) -> Result<Trace> {
     let mut trace = Trace { sees_all_accounts, ..Trace::default() };
     trace.coverage.has_start = period.since.is_some();
-    let records = |filter| Search { filter, oldest_first: true, ..period.clone() };
     match start {
         Start::Credential(id) => {
             trace.start = id.to_string();
@@ -111,26 +110,14 @@ pub async fn trace(
         }
         Start::Principal(name) => {
             (trace.start, trace.is_of_principal) = (name.clone(), true);
-            let calls = records(Filter { principal: Some(name.clone()), ..Filter::default() });
+            let filter = Filter { principal: Some(name.clone()), ..Filter::default() };
+            let calls = Search { filter, oldest_first: true, ..period.clone() };
             trace.add_earlier_sessions(trail, &calls).await?;
             let end = search(trail, calls, usize::MAX, |line| trace.add_of_principal(line)).await?;
             trace.coverage.add(end.coverage);
         }
     }
-    for number in 0.. {
-        let ids = trace.credentials.keys().chain(trace.public_keys.keys());
-        let waiting = ids.filter(|id| !trace.searches.contains_key(*id) && !trace.is_name(id));
-        let access_key_ids = Vec::from_iter(waiting.take(KEYS_PER_SEARCH).cloned());
-        if access_key_ids.is_empty() {
-            break;
-        }
-        trace.searches.extend(access_key_ids.iter().map(|id| (id.clone(), number)));
-        let calls = records(Filter { access_key_ids, ..Filter::default() });
-        trace.add_earlier_sessions(trail, &calls).await?;
-        let end = search(trail, calls, usize::MAX, |line| trace.add(line, number)).await?;
-        trace.coverage.add(end.coverage);
-    }
-    trace.changes.sort();
+    trace.follow_credentials(trail, &period).await?;
     Ok(trace)
 }
 
@@ -139,7 +126,7 @@ fn parse(line: &str) -> Result<Record<'_>> {
 }
 
 /// Returns the id of the credential that a successful call made.
-fn made_credential<'a>(operation: &str, whole: &'a Value) -> Option<&'a str> {
+pub fn made_credential<'a>(operation: &str, whole: &'a Value) -> Option<&'a str> {
     // Release 0.5.0 lacks the first field.
     let places = [
         "/additionalEventData/keysteadMadeCredential",
@@ -154,6 +141,41 @@ fn made_credential<'a>(operation: &str, whole: &'a Value) -> Option<&'a str> {
 }
 
 impl Trace {
+    /// Adds the calls of all credentials that were not searched for yet, and of those that they made.
+    pub async fn follow_credentials(
+        &mut self,
+        trail: &mut impl Transport,
+        period: &Search,
+    ) -> Result<()> {
+        for number in self.searches.len().. {
+            let ids = self.credentials.keys().chain(self.public_keys.keys());
+            let waiting = ids.filter(|id| !self.searches.contains_key(*id) && !self.is_name(id));
+            let access_key_ids = Vec::from_iter(waiting.take(KEYS_PER_SEARCH).cloned());
+            if access_key_ids.is_empty() {
+                break;
+            }
+            self.searches.extend(access_key_ids.iter().map(|id| (id.clone(), number)));
+            let filter = Filter { access_key_ids, ..Filter::default() };
+            let calls = Search { filter, oldest_first: true, ..period.clone() };
+            self.add_earlier_sessions(trail, &calls).await?;
+            let end = search(trail, calls, usize::MAX, |line| self.add(line, number)).await?;
+            self.coverage.add(end.coverage);
+        }
+        self.changes.sort();
+        Ok(())
+    }
+
+    /// Adds the credential that this record has made for somebody whom the intruder let in. It has
+    /// no parent, because the credential of that caller is not a part of the leak.
+    pub fn add_admitted(&mut self, line: &str) -> Result<()> {
+        let record = parse(line)?;
+        let whole = serde_json::from_str(line)?;
+        if let Some(id) = made_credential(&record.event_name, &whole) {
+            self.add_made(&record, &whole, id, "");
+        }
+        Ok(())
+    }
+
     /// Returns the credentials that came from no other one, and then the rest, oldest first.
     pub fn credentials_in_order(&self) -> Vec<(&String, &Credential)> {
         let mut all = Vec::from_iter(&self.credentials);
