@@ -8,12 +8,14 @@ use keystead_audit_client::{Start, Trace, trace};
 use keystead_terminal::output::{OutputFormat, escape_controls, print_line, print_section};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::CredentialId;
+use keystead_way_back::investigate;
 use serde_json::{Value, json};
 
 use super::coverage::require_complete;
 use super::filter::TimeArguments;
 use super::format::time;
 use super::source::{FileArguments, Source, SourceArguments};
+use super::way_back;
 
 const OF_EARLIER_RECORDS: &str = "Release 0.5.0 recorded no certificates of users, roles and operators. \
     For calls before the upgrade, trace the holder with --principal.";
@@ -70,7 +72,11 @@ pub async fn run(
         (Some(id), _) => (format!("access key {id}"), Start::Credential(id)),
         (None, name) => (format!("principal {name}"), Start::Principal(name)),
     };
-    let mut found = trace(&mut source, &start, period, sees_all_accounts).await?;
+    let mut found = trace(&mut source, &start, period.clone(), sees_all_accounts).await?;
+    let findings = investigate(&mut source, &mut found, &period).await?;
+    let present = way_back::read_present_state(&mut source, &findings).await;
+    let next_traces = way_back::next_traces(&mut source, &start, period.since, &findings).await;
+    let steps = findings.into_steps(&found, &present, !region.is_empty());
     found.notes.extend(is_certificate.then(|| OF_EARLIER_RECORDS.to_owned()));
     let in_region = |command: String| {
         if region.is_empty() { command } else { format!("{command} --region {region}") }
@@ -80,12 +86,21 @@ pub async fn run(
     if output == OutputFormat::Json {
         let mut answer: Value = sections.map(|((field, ..), rows)| (field, rows)).collect();
         answer["EndWith"] = json!(commands);
+        answer["WayBack"] = steps.iter().map(way_back::to_json).collect();
+        answer["TraceNext"] = json!(next_traces);
         answer["Notes"] = json!(found.notes);
         found.coverage.add_to(&mut answer);
         print_line(&escape_invisible(&serde_json::to_string_pretty(&answer)?))?;
     } else if !found.addresses.is_empty() {
         for ((_, title, columns), rows) in sections {
             print_section(title, columns, &rows).and_then(|()| print_line(""))?;
+        }
+        if !found.changes.is_empty() {
+            way_back::print(&steps)?;
+        }
+        if !next_traces.is_empty() {
+            eprint_line("This caller may be trusted in other Regions too. Trace it there:");
+            next_traces.iter().for_each(|command| eprint_line(&format!("  {command}")));
         }
         if !commands.is_empty() {
             eprint_line("To end these credentials (in a script, add --yes):");

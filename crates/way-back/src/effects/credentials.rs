@@ -1,0 +1,83 @@
+//! The changes of access keys, enrolled certificates and revocations.
+
+use serde_json::json;
+
+use crate::event::{Event, items, name_of, text};
+use crate::ledger::Ledger;
+use crate::setting::{IamPart, Kind, Setting};
+
+pub(crate) fn create(event: &Event, ledger: &mut Ledger) {
+    let Some(id) = event.made_credential() else { return };
+    ledger.add(Setting::Credential(id.to_owned()), "Active");
+    // A user to whom somebody else gives an access key is in use.
+    if let Some(name) = event.response()["accessKey"]["userName"].as_str()
+        && !ledger.is_intruder
+    {
+        let user = ledger.entity(event.account(), Kind::User, name);
+        ledger.set(user.part(IamPart::AccessKey(id.to_owned())), event.id());
+    }
+}
+
+pub(crate) fn set_status(event: &Event, ledger: &mut Ledger) {
+    let credential = Setting::Credential(event.parameter("accessKeyId").to_owned());
+    let status = event.parameter("status");
+    let other_status = if status == "Active" { "Inactive" } else { "Active" };
+    ledger.reveal(credential.clone(), Some(other_status.into()));
+    ledger.set(credential, status);
+}
+
+pub(crate) fn delete(event: &Event, ledger: &mut Ledger) {
+    end(ledger, event.account(), event.parameter("accessKeyId"));
+}
+
+fn end(ledger: &mut Ledger, account: &str, id: &str) {
+    let credential = Setting::Credential(id.to_owned());
+    if !ledger.entries.contains_key(&credential) {
+        ledger.reveal(credential.clone(), Some("Active".into()));
+    }
+    ledger.write(credential, None);
+    let enrolment = Setting::Enrolment { account: account.to_owned(), fingerprint: id.to_owned() };
+    if ledger.entries.contains_key(&enrolment) {
+        ledger.write(enrolment, None);
+    }
+}
+
+fn enrolment(event: &Event) -> Setting {
+    let fingerprint = event.parameter("fingerprint").to_owned();
+    Setting::Enrolment { account: event.account().to_owned(), fingerprint }
+}
+
+pub(crate) fn enrol(event: &Event, ledger: &mut Ledger) {
+    let role = event.resources(":role/").next().map(name_of);
+    ledger.add(enrolment(event), json!({ "role": role, "key": event.key() }));
+}
+
+pub(crate) fn remove_enrolment(event: &Event, ledger: &mut Ledger) {
+    ledger.write(enrolment(event), None);
+}
+
+fn person(event: &Event) -> Setting {
+    Setting::RevokedPerson {
+        account: event.account().to_owned(),
+        issuer: event.parameter("issuer").to_owned(),
+        subject: event.parameter("subject").to_owned(),
+    }
+}
+
+pub(crate) fn revoke(event: &Event, ledger: &mut Ledger) {
+    let parameters = event.parameters();
+    if parameters["subject"].is_string() {
+        ledger.add(person(event), true);
+    }
+    for id in items(&event.response()["ended"]) {
+        end(ledger, event.account(), text(id));
+    }
+    let Some(id) = parameters["credentialId"].as_str() else { return };
+    if parameters["withDescendants"] == true || !id.starts_with("ASIA") {
+        end(ledger, event.account(), id);
+    }
+}
+
+pub(crate) fn readmit(event: &Event, ledger: &mut Ledger) {
+    ledger.unset(person(event));
+}
