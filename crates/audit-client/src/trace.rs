@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result};
 use keystead_audit_api::{Filter, Search};
 use keystead_audit_store::{Count, Record, short_fingerprint};
-use keystead_types::{AccountId, CredentialId, UnixMillis};
+use keystead_types::{AccountId, CredentialId, Person, UnixMillis};
 use serde_json::Value;
 
 use crate::coverage::Coverage;
@@ -48,6 +48,8 @@ pub enum Start {
     Credential(CredentialId),
     /// All calls of this caller, also those whose records name no credential.
     Principal(String),
+    /// All calls that stem from the sign-ins of a person, as `Filter::person` chooses one.
+    Person(String),
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +78,8 @@ pub struct Trace {
 #[derive(Debug, Default)]
 pub struct Credential {
     pub principal: String,
+    /// The person whose sign-in has made the calls, or has created the credential.
+    pub person: Option<Person>,
     /// The credential from which it came, and the operation and the event that created it.
     pub parent: String,
     pub operation: String,
@@ -108,9 +112,12 @@ pub async fn trace(
             trace.start = id.to_string();
             trace.credentials.insert(id.to_string(), Credential::default());
         }
-        Start::Principal(name) => {
+        Start::Principal(name) | Start::Person(name) => {
             (trace.start, trace.is_of_principal) = (name.clone(), true);
-            let filter = Filter { principal: Some(name.clone()), ..Filter::default() };
+            let filter = match start {
+                Start::Person(_) => Filter { person: Some(name.clone()), ..Filter::default() },
+                _ => Filter { principal: Some(name.clone()), ..Filter::default() },
+            };
             let calls = Search { filter, oldest_first: true, ..period.clone() };
             trace.add_earlier_sessions(trail, &calls).await?;
             let end = search(trail, calls, usize::MAX, |line| trace.add_of_principal(line)).await?;
@@ -269,10 +276,16 @@ impl Trace {
             self.credential(&signer, "");
         } else if !record.is_copy_for_owner() {
             let name = self.start.clone();
-            self.notes.insert(format!(
-                "Some records of {name} name no credential. End the certificate with `keystead \
-                 credentials revoke --certificate FILE`, or the person with --issuer and --subject."
-            ));
+            self.notes.insert(match record.person() {
+                Some(person) => format!(
+                    "The person {person} can sign in again, unless `keystead credentials revoke \
+                     --person` has revoked that person."
+                ),
+                None => format!(
+                    "Some records of {name} name no credential. End the certificate with `keystead \
+                     credentials revoke --certificate FILE`."
+                ),
+            });
             self.count(&record, line, &name, "")?;
         }
         Ok(())
@@ -299,11 +312,16 @@ impl Trace {
 
     fn count(&mut self, record: &Record<'_>, line: &str, signer: &str, parent: &str) -> Result<()> {
         let call = Count::one(record.event_time.parse::<UnixMillis>()?.seconds());
+        let is_credential = !self.is_name(signer);
         if let Some(credential) = self.credential(signer, parent) {
             credential.calls.add(call);
             // A request that was not authenticated has no account. Neither has an operator.
             if !record.user_identity.account_id.is_empty() || record.error_code.is_empty() {
                 record.principal().clone_into(&mut credential.principal);
+            }
+            // The sign-ins of all people with a role are counted under the name of that role.
+            if is_credential && let Some(person) = record.person() {
+                credential.person = Some(person);
             }
         }
         self.addresses.entry(record.source_ip_address.to_string()).or_default().add(call);
@@ -370,6 +388,7 @@ impl Trace {
         if let Some(new) = self.credential(id, maker) {
             (new.parent, new.principal) = (maker.to_owned(), holder.to_owned());
             new.operation = record.event_name.to_string();
+            new.person = record.person();
             new.event_id = record.event_id.to_string();
             new.enrolled_in = record.recipient_account_id.parse().ok().filter(|_| is_enrolment);
         }

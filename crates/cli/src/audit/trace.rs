@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 
 use super::coverage::require_complete;
 use super::filter::TimeArguments;
-use super::format::time;
+use super::format::{person_value, time};
 use super::source::{FileArguments, Source, SourceArguments};
 use super::way_back;
+use crate::arguments::person::{PERSON_HELP, columns_with_person};
 
 const OF_EARLIER_RECORDS: &str = "Release 0.5.0 recorded no certificates of users, roles and operators. \
     For calls before the upgrade, trace the holder with --principal.";
@@ -44,11 +45,13 @@ const SECTIONS: [(&str, &str, &[&str]); 4] = [
 #[command(mut_arg("operator_key", |key| key.requires("address")))]
 pub struct TraceArguments {
     /// Id of the access key, session or token that has leaked, or a certificate's SHA-256 fingerprint.
-    #[arg(value_name = "ID", required_unless_present = "principal")]
+    #[arg(value_name = "ID", required_unless_present_any = ["principal", "person"])]
     credential: Option<CredentialId>,
     /// Follow all credentials of a user, a role, an OIDC subject or `operator:NAME`.
     #[arg(long, value_name = "PRINCIPAL", conflicts_with = "credential")]
     principal: Option<String>,
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["credential", "principal"], help = PERSON_HELP)]
+    person: Option<String>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -61,16 +64,20 @@ pub struct TraceArguments {
 }
 
 pub async fn run(
-    TraceArguments { credential, principal, output, time, source, files }: TraceArguments,
+    TraceArguments { credential, principal, person, output, time, source, files }: TraceArguments,
 ) -> Result<()> {
     let region = source.region.region_name();
     let (period, mut source) = (time.into_search(Filter::default())?, source.open(&files).await?);
     let sees_all_accounts = !matches!(source, Source::Account(_));
     let is_certificate = credential.as_ref().is_some_and(|id| id.fingerprint().is_some());
-    let (sought, start) = match (credential, principal.unwrap_or_default()) {
+    let (sought, start) = match (credential, person) {
         (Some(id), _) if is_certificate => (format!("certificate {id}"), Start::Credential(id)),
         (Some(id), _) => (format!("access key {id}"), Start::Credential(id)),
-        (None, name) => (format!("principal {name}"), Start::Principal(name)),
+        (None, Some(name)) => (format!("person {name}"), Start::Person(name)),
+        (None, None) => {
+            let name = principal.unwrap_or_default();
+            (format!("principal {name}"), Start::Principal(name))
+        }
     };
     let mut found = trace(&mut source, &start, period.clone(), sees_all_accounts).await?;
     let findings = investigate(&mut source, &mut found, &period).await?;
@@ -82,7 +89,7 @@ pub async fn run(
         if region.is_empty() { command } else { format!("{command} --region {region}") }
     };
     let commands = Vec::from_iter(found.ending_commands().into_iter().map(in_region));
-    let sections = SECTIONS.into_iter().zip(rows(&found));
+    let sections = SECTIONS.into_iter().zip(rows(&found, output == OutputFormat::Json));
     if output == OutputFormat::Json {
         let mut answer: Value = sections.map(|((field, ..), rows)| (field, rows)).collect();
         answer["EndWith"] = json!(commands);
@@ -93,7 +100,8 @@ pub async fn run(
         print_line(&escape_invisible(&serde_json::to_string_pretty(&answer)?))?;
     } else if !found.addresses.is_empty() {
         for ((_, title, columns), rows) in sections {
-            print_section(title, columns, &rows).and_then(|()| print_line(""))?;
+            print_section(title, &columns_with_person(columns, &rows), &rows)?;
+            print_line("")?;
         }
         if !found.changes.is_empty() {
             way_back::print(&steps)?;
@@ -121,7 +129,7 @@ pub async fn run(
     Ok(())
 }
 
-fn rows(found: &Trace) -> [Vec<Value>; 4] {
+fn rows(found: &Trace, is_json: bool) -> [Vec<Value>; 4] {
     let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let credentials = found.credentials_in_order().into_iter().map(|(id, one)| {
         json!({
@@ -132,6 +140,7 @@ fn rows(found: &Trace) -> [Vec<Value>; 4] {
             "EventId": given(&one.event_id),
             "Calls": one.calls.calls,
             "LastCall": time(one.calls.last),
+            "Person": person_value(one.person.as_ref(), is_json),
         })
     });
     let keys = found.key_uses.iter().map(|([key, operation, result], count)| {

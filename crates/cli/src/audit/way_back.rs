@@ -93,6 +93,7 @@ pub async fn next_traces(
     let sought = match start {
         Start::Credential(id) => id.fingerprint().map(|_| id.to_string()),
         Start::Principal(name) => quote(name).map(|name| format!("--principal={name}")),
+        Start::Person(name) => quote(name).map(|name| format!("--person={name}")),
     };
     let Some(sought) = sought else { return Vec::new() };
     let mut regions =
