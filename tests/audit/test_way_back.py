@@ -1,12 +1,14 @@
-"""Runs the commands with which `audit trace` undoes an intruder's changes, and checks from outside."""
+"""Runs the way back that `audit trace` prints, and checks the result from outside."""
 
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
 import pytest
+import urllib3
 from botocore.exceptions import ClientError
 from protocols.transit.sign_in import FOR_TOKENS, ISSUER, register
 from support import regions
@@ -27,7 +29,7 @@ def server(tmp_path_factory):
     folder = tmp_path_factory.mktemp("server")
     (folder / "jwks.json").write_text(ISSUER.jwks())
     issuer = {"url": ISSUER.url, "jwks_file": str(folder / "jwks.json")}
-    with serving(folder, {"oidc.issuer": [issuer]}) as server:
+    with serving(folder, {"oidc.issuer": [issuer], "transit": {"account": ACCOUNT}}) as server:
         server.other_root = add_account(server)
         add_shares(server)
         register(server)
@@ -93,6 +95,13 @@ def go_back(server, thief):
     assert commands_of(trace(server, thief)) == []
     assert not (server.folder / "hacked").exists()
     return answer
+
+
+def only_records_of(server, thief, folder):
+    records = exported(server, "--access-key-id", thief.access_key[0])
+    file = folder / "records.jsonl"
+    file.write_text("".join(json.dumps(record) + "\n" for record in records))
+    return file
 
 
 def works(call, **parameters):
@@ -219,6 +228,31 @@ def test_an_earlier_policy_returns_although_its_users_have_changed(server, thief
     assert encrypts(server, renamed.access_key, key) and not encrypts(server, stranger, key)
 
 
+def test_a_strict_policy_returns_after_the_steps_that_it_would_deny(server, thief):
+    owner, kms = new_user(server), thief.client()
+    strict = text(statement(Principal={"AWS": [owner.arn, thief.arn]}))
+    made = server.client().create_key(Policy=strict, BypassPolicyLockoutSafetyCheck=True)
+    key = made["KeyMetadata"]["Arn"]
+    kms.put_key_policy(KeyId=key, Policy=text(statement(Principal={"AWS": thief.arn})))
+    kms.disable_key(KeyId=key)
+    go_back(server, thief)
+    assert encrypts(server, owner.access_key, key)
+    assert not encrypts(server, server.credentials(), key)
+
+
+def test_a_call_that_changed_nothing_gets_no_command(server, thief, tmp_path):
+    user, iam = new_user(server), thief.client("iam")
+    iam_of(server).create_group(GroupName=(group := unique_name()))
+    iam.update_access_key(UserName=user.name, AccessKeyId=user.access_key[0], Status="Active")
+    iam.remove_user_from_group(GroupName=group, UserName=user.name)
+    assert trace(server, thief)["WayBack"] == []
+    # Without the earlier records, nothing shows that these calls have changed anything.
+    file = only_records_of(server, thief, tmp_path)
+    done = keystead("audit", "trace", thief.access_key[0], "--file", file, "--json")
+    steps = json.loads(output(done))["WayBack"]
+    assert [(step["Commands"], bool(step["Reason"])) for step in steps] == [([], True)] * 2
+
+
 def test_the_clients_of_kmip_are_those_from_before(server, thief):
     def kmip(key, *words):
         shell = server.shell(AWS_ACCESS_KEY_ID=key[0], AWS_SECRET_ACCESS_KEY=key[1])
@@ -234,6 +268,20 @@ def test_the_clients_of_kmip_are_those_from_before(server, thief):
     assert enrolled() == {"cd" * 32}
     go_back(server, thief)
     assert enrolled() == {"ab" * 32}
+
+
+def test_a_destroyed_stored_key_is_restored(server, thief):
+    enrolled = output(keystead("kv", "enrol", "shop", env=server.shell()))
+    headers = {"X-Vault-Token": re.search(r"VAULT_TOKEN='?([^'\s]+)", enrolled)[1]}
+    url = f"{server.endpoint}/v1/shop/data/1"
+    assert urllib3.request("POST", url, json={"data": {"k": "v"}}, headers=headers).status == 200
+    key, secret = thief.access_key
+    shell = server.shell(AWS_ACCESS_KEY_ID=key, AWS_SECRET_ACCESS_KEY=secret)
+    destroy = ["stored-key", "destroy", "alias/kv-mount/shop", "1?version=1", "--yes"]
+    output(keystead(*destroy, env=shell))
+    assert urllib3.request("GET", url, headers=headers).status == 404
+    go_back(server, thief)
+    assert urllib3.request("GET", url, headers=headers).json()["data"]["data"] == {"k": "v"}
 
 
 def test_the_changes_of_an_operator_are_reversed_or_explained(tmp_path):
@@ -311,6 +359,9 @@ def test_the_entities_of_iam_return(server, thief):
     user, role = new_user(server, allow("kms:Encrypt")), new_role(server, deny("kms:Sign"))
     managed = root.create_policy(PolicyName="shared", PolicyDocument=text(allow("kms:Verify")))
     managed, everything = managed["Policy"]["Arn"], text(allow("*"))
+    spare = root.create_policy(PolicyName="spare", Path="/a/", PolicyDocument=everything)["Policy"]
+    root.attach_role_policy(RoleName=role["RoleName"], PolicyArn=spare["Arn"])
+    lost = root.create_open_id_connect_provider(Url="https://lost.example/a", ClientIDList=["a"])
     root.create_group(GroupName="staff")
     root.add_user_to_group(GroupName="staff", UserName=user.name)
     root.put_user_permissions_boundary(UserName=user.name, PermissionsBoundary=managed)
@@ -328,6 +379,10 @@ def test_the_entities_of_iam_return(server, thief):
     iam.attach_role_policy(RoleName="backdoor", PolicyArn=own)
     [inline] = iam.list_role_policies(RoleName=role["RoleName"])["PolicyNames"]
     iam.delete_role_policy(RoleName=role["RoleName"], PolicyName=inline)
+    iam.detach_role_policy(RoleName=role["RoleName"], PolicyArn=spare["Arn"])
+    iam.delete_policy(PolicyArn=spare["Arn"])
+    iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=lost["OpenIDConnectProviderArn"])
+    iam.tag_user(UserName="renamed", Tags=[{"Key": "team", "Value": "admins"}])
     iam.delete_role(RoleName=role["RoleName"])
     iam.create_open_id_connect_provider(Url="https://thief.example", ClientIDList=["a"])
     provider = FOR_TOKENS["Principal"]["Federated"]
@@ -336,7 +391,14 @@ def test_the_entities_of_iam_return(server, thief):
     )
     iam.update_access_key(UserName="renamed", AccessKeyId=user.access_key[0], Status="Inactive")
 
-    as_account = ["audit", "trace", thief.access_key[0], "--endpoint-url", server.endpoint, "--json"]
+    as_account = [
+        "audit",
+        "trace",
+        thief.access_key[0],
+        "--endpoint-url",
+        server.endpoint,
+        "--json",
+    ]
     steps = json.loads(output(keystead(*as_account, env=server.shell())))["WayBack"]
     checks = {step["Operation"]: step["CheckedBy"] for step in steps}
     assert (checks["AttachGroupPolicy"], checks["CreatePolicyVersion"]) == ("State", "Trail")
@@ -379,9 +441,7 @@ def test_a_file_that_lacks_the_earlier_policy_still_shuts_the_stranger_out(
     key = new_key(server)
     opened = text(statement(), statement(Principal={"AWS": OTHER_ROOT}))
     thief.client().put_key_policy(KeyId=key, Policy=opened)
-    records = exported(server, "--access-key-id", thief.access_key[0])
-    (file := tmp_path / "records.jsonl").write_text("".join(json.dumps(r) + "\n" for r in records))
-
+    file = only_records_of(server, thief, tmp_path)
     printed = output(keystead("audit", "trace", thief.access_key[0], "--file", file))
     assert "not checked" in printed and "lacks the earlier value" in printed
     [line] = [line for line in printed.splitlines() if line.startswith("aws ")]
@@ -414,3 +474,17 @@ def test_a_replica_that_names_only_the_thief_is_disabled():
         by_name = json.loads(here.done("audit", "trace", "--principal", thief.name, "--json"))
         expected = f"keystead audit trace --principal={thief.name} --region {OTHER_REGION}"
         assert by_name["TraceNext"] == [expected]
+
+
+def test_a_primary_that_the_thief_has_moved_returns():
+    with regions.connected(size=1) as both:
+        here, there = (cluster.nodes[0] for cluster in both.clusters)
+        there.shares, thief, clients = [], new_user(here, allow("*")), both.clients()
+        key = regions.replicated(*clients, OTHER_REGION)
+        thief.client().update_primary_region(KeyId=key, PrimaryRegion=OTHER_REGION)
+        regions.await_agreement(clients, [key])
+        [line] = commands_of(trace(here, thief))
+        run_line(there, line)
+        regions.await_agreement(clients, [key])
+        assert regions.relatives(clients[0], key)[0] == "PRIMARY"
+        assert commands_of(trace(here, thief)) == []

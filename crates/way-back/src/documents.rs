@@ -143,10 +143,13 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     let added = BTreeSet::from_iter(of_intruder.keys().filter(|key| !earlier.contains_key(*key)));
     let is_lost = |key: &String| !of_intruder.contains_key(key) && !now.contains_key(key);
     let lost = earlier.iter().filter(|(key, _)| is_lost(key)).map(|(_, clause)| clause.clone());
-    let lost = Vec::from_iter(lost);
+    let mut lost = Vec::from_iter(lost);
     let keeps_addition = added.iter().any(|key| now.contains_key(*key));
-    let keeps_removal = added.is_empty() && !lost.is_empty();
-    if !keeps_addition && !keeps_removal {
+    // Whoever has removed the intruder's clauses has seen who is allowed, but may have missed a Deny.
+    if !keeps_addition && !added.is_empty() {
+        lost.retain(|clause| !is_allow(clause));
+    }
+    if !keeps_addition && lost.is_empty() {
         return None;
     }
     Some(edit(edited, |key, _| added.contains(&key.to_owned()), lost))
@@ -257,10 +260,12 @@ mod tests {
     }
 
     #[test]
-    fn an_edit_that_drops_the_intruder_is_final() {
-        let earlier = policy(&[allow(&[ACCOUNT]), deny()]);
+    fn after_an_edit_that_drops_the_intruder_only_a_lost_deny_returns() {
         let of_intruder = policy(&[allow(&["thief"])]);
-        assert_eq!(merge(Some(&earlier), &of_intruder, &policy(&[allow(&["maria"])])), None);
+        let edited = policy(&[allow(&["maria"])]);
+        assert_eq!(merge(Some(&policy(&[allow(&[ACCOUNT])])), &of_intruder, &edited), None);
+        let merged = merge(Some(&policy(&[allow(&[ACCOUNT]), deny()])), &of_intruder, &edited);
+        assert!(is_same(merged.as_ref(), Some(&policy(&[allow(&["maria"]), deny()]))));
     }
 
     #[test]

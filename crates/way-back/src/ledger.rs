@@ -137,17 +137,16 @@ impl Ledger {
         self.write(setting, Some(value.into()));
     }
 
-    /// Removes a setting whose only value is `true`.
-    pub fn unset(&mut self, setting: Setting) {
-        self.reveal(setting.clone(), Some(true.into()));
-        self.write(setting, None);
+    /// Notes what the value before a change has probably been, unless the history tells.
+    pub fn assume(&mut self, setting: &Setting, earlier: Option<Value>) {
+        if !self.entries.contains_key(setting) {
+            self.reveal(setting.clone(), earlier);
+        }
     }
 
     /// Removes a key or an entity with all its settings.
     pub fn delete(&mut self, existence: Setting) {
-        if !self.entries.contains_key(&existence) {
-            self.reveal(existence.clone(), Some(true.into()));
-        }
+        self.assume(&existence, Some(true.into()));
         let settings = self.settings_of(&existence).map(|(setting, _)| setting.clone());
         for setting in Vec::from_iter(settings) {
             // The commands that create the entity again need its name.

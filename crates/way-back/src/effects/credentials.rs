@@ -21,8 +21,10 @@ pub(crate) fn create(event: &Event, ledger: &mut Ledger) {
 pub(crate) fn set_status(event: &Event, ledger: &mut Ledger) {
     let credential = Setting::Credential(event.parameter("accessKeyId").to_owned());
     let status = event.parameter("status");
-    let other_status = if status == "Active" { "Inactive" } else { "Active" };
-    ledger.reveal(credential.clone(), Some(other_status.into()));
+    // To assume that an activated access key was inactive could stop an application.
+    if status == "Inactive" {
+        ledger.assume(&credential, Some("Active".into()));
+    }
     ledger.set(credential, status);
 }
 
@@ -32,9 +34,7 @@ pub(crate) fn delete(event: &Event, ledger: &mut Ledger) {
 
 fn end(ledger: &mut Ledger, account: &str, id: &str) {
     let credential = Setting::Credential(id.to_owned());
-    if !ledger.entries.contains_key(&credential) {
-        ledger.reveal(credential.clone(), Some("Active".into()));
-    }
+    ledger.assume(&credential, Some("Active".into()));
     ledger.write(credential, None);
     let enrolment = Setting::Enrolment { account: account.to_owned(), fingerprint: id.to_owned() };
     if ledger.entries.contains_key(&enrolment) {
@@ -79,5 +79,7 @@ pub(crate) fn revoke(event: &Event, ledger: &mut Ledger) {
 }
 
 pub(crate) fn readmit(event: &Event, ledger: &mut Ledger) {
-    ledger.unset(person(event));
+    // Only a revoked person can be readmitted.
+    ledger.reveal(person(event), Some(true.into()));
+    ledger.write(person(event), None);
 }

@@ -136,12 +136,11 @@ pub(crate) fn attach(event: &Event, ledger: &mut Ledger) {
 
 pub(crate) fn detach(event: &Event, ledger: &mut Ledger) {
     let setting = subject(event, ledger).part(attachment(event, ledger));
-    // Removing a user from a group succeeds also for a user who is no member.
-    if ledger.has_creation_of(&setting) {
-        ledger.write(setting, None);
-    } else {
-        ledger.unset(setting);
+    // The other two operations may succeed without a change, so they prove no earlier value.
+    if event.operation().starts_with("Detach") {
+        ledger.assume(&setting, Some(true.into()));
     }
+    ledger.write(setting, None);
 }
 
 /// Puts or deletes a permissions boundary.

@@ -126,9 +126,7 @@ pub(crate) fn end_grant(event: &Event, ledger: &mut Ledger) {
     let id = event.parameter("grantId").to_lowercase();
     let setting = KeyPart::Grant(id).of(&event.key());
     // The grant has existed, even if the trail lacks it, or the record has no id because of a token.
-    if !ledger.entries.contains_key(&setting) {
-        ledger.reveal(setting.clone(), Some(Value::Null));
-    }
+    ledger.assume(&setting, Some(Value::Null));
     ledger.write(setting, None);
 }
 
@@ -169,7 +167,9 @@ pub(crate) fn destroy_stored_key(event: &Event, ledger: &mut Ledger) {
 }
 
 pub(crate) fn restore_stored_key(event: &Event, ledger: &mut Ledger) {
-    ledger.unset(destroyed_stored_key(event));
+    let setting = destroyed_stored_key(event);
+    ledger.assume(&setting, Some(true.into()));
+    ledger.write(setting, None);
 }
 
 fn destroyed_stored_key(event: &Event) -> Setting {
@@ -179,5 +179,7 @@ fn destroyed_stored_key(event: &Event) -> Setting {
 pub(crate) fn connect_key_store(event: &Event, ledger: &mut Ledger) {
     let id = event.parameter("customKeyStoreId").to_owned();
     let setting = Setting::Switch(Switch::KeyStoreIsConnected, id);
-    super::operators::turn(ledger, setting, event.operation() == "ConnectCustomKeyStore");
+    let is_connected = event.operation() == "ConnectCustomKeyStore";
+    ledger.assume(&setting, (!is_connected).then_some(true.into()));
+    ledger.write(setting, is_connected.then_some(true.into()));
 }

@@ -5,13 +5,8 @@ use crate::event::{Event, account_of};
 use crate::ledger::Ledger;
 use crate::setting::{KeyPart, Setting, Switch};
 
-/// Turns a switch on or off. Unless the trail tells otherwise, it was in the other position.
-pub(super) fn turn(ledger: &mut Ledger, switch: Setting, is_on: bool) {
-    if !ledger.entries.contains_key(&switch) {
-        ledger.reveal(switch.clone(), (!is_on).then_some(true.into()));
-    }
-    ledger.write(switch, is_on.then_some(true.into()));
-}
+/// These succeed also if nothing was suspended or excluded, so they prove no earlier value.
+const LIFTINGS: [&str; 3] = ["ResumeAccount", "ResumeService", "ReadmitOperator"];
 
 pub(crate) fn turn_switch(event: &Event, ledger: &mut Ledger) {
     let (switch, name, is_on) = match event.operation() {
@@ -31,7 +26,11 @@ pub(crate) fn turn_switch(event: &Event, ledger: &mut Ledger) {
         "RemoveRegionPeer" => (Switch::RegionIsPeer, event.parameter("peer"), false),
         _ => return,
     };
-    turn(ledger, Setting::Switch(switch, name.to_owned()), is_on);
+    let setting = Setting::Switch(switch, name.to_owned());
+    if !LIFTINGS.contains(&event.operation()) {
+        ledger.assume(&setting, (!is_on).then_some(true.into()));
+    }
+    ledger.write(setting, is_on.then_some(true.into()));
     super::credentials::create(event, ledger);
 }
 

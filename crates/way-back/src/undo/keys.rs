@@ -86,23 +86,26 @@ fn of_policy(key: &str, case: Case<'_>) -> Remedy {
     let is_unseen =
         case.check == Check::NotChecked && existence.is_some_and(|kind| kind == "Replica");
     let needs_reset = is_unseen || documents::may_lock_out(present, wanted, account);
-    let mut commands = Vec::new();
-    if needs_reset {
-        commands.push(Command::keystead("break-glass key-policy", &[key]));
+    let is_strict = !documents::lets_account_manage(wanted, account);
+    let mut input = json!({ "KeyId": key, "PolicyName": "default", "Policy": policy_text(wanted) });
+    // Whoever runs this need not be among those who manage the key.
+    if is_strict {
+        input["BypassPolicyLockoutSafetyCheck"] = true.into();
     }
-    let default_policy = documents::default_policy(account);
-    if !needs_reset || !documents::is_same(Some(wanted), Some(&default_policy)) {
-        let mut input =
-            json!({ "KeyId": key, "PolicyName": "default", "Policy": policy_text(wanted) });
-        // Whoever runs this need not be among those who manage the key.
-        if !documents::lets_account_manage(wanted, account) {
-            input["BypassPolicyLockoutSafetyCheck"] = true.into();
-        }
-        commands.push(Command::kms("PutKeyPolicy", input));
+    let put = Command::kms("PutKeyPolicy", input);
+    if !needs_reset {
+        return Remedy::run(Phase::KeyPolicies, [put]);
     }
     let note = "The present policy may lock you out. So an operator resets it, with a seal's \
                 passphrase or shares.";
-    Remedy::run(Phase::KeyPolicies, commands).note_if(needs_reset, note)
+    let reset = Command::keystead("break-glass key-policy", &[key]);
+    let mut remedy = Remedy::run(Phase::KeyPolicies, [reset]).note_if(true, note);
+    if is_strict {
+        remedy.later = Some(Box::new(Remedy::run(Phase::StrictKeyPolicies, [put])));
+    } else if !documents::is_same(Some(wanted), Some(&documents::default_policy(account))) {
+        remedy.commands.push(put);
+    }
+    remedy
 }
 
 fn of_state(key: &str, case: Case<'_>) -> Option<Remedy> {

@@ -13,10 +13,11 @@ use crate::event::{account_of, region_of};
 use crate::ledger::{Entry, Ledger};
 use crate::present::PresentState;
 use crate::replay::Findings;
-use crate::setting::Setting;
+use crate::setting::{KeyPart, Setting};
 use crate::{decisions, documents};
 
-const NO_EARLIER_VALUE: &str = "The trail lacks the earlier value, so you have to set it yourself.";
+const NO_EARLIER_VALUE: &str =
+    "The trail lacks the earlier value, so you have to check the present one yourself.";
 
 /// How it is known that a change still has its effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +70,8 @@ enum Phase {
     Aliases,
     Clients,
     DisableKeys,
+    /// After a reset, a policy that excludes the administrators returns when they are done.
+    StrictKeyPolicies,
     NoCommand,
 }
 
@@ -80,12 +83,14 @@ struct Remedy {
     notes: Vec<String>,
     /// The Region of the commands, if it is not that of the setting.
     region: Option<String>,
+    /// Further commands, for a later phase.
+    later: Option<Box<Self>>,
 }
 
 impl Remedy {
     fn run(phase: Phase, commands: impl IntoIterator<Item = Command>) -> Self {
         let commands = commands.into_iter().collect();
-        Self { phase, commands, reason: None, notes: Vec::new(), region: None }
+        Self { phase, commands, reason: None, notes: Vec::new(), region: None, later: None }
     }
 
     fn none(reason: impl Into<String>) -> Self {
@@ -124,11 +129,14 @@ impl Findings {
             let entry = &self.ledger.entries[setting];
             let case =
                 Case { entry, ledger: &self.ledger, findings: &self, present, check: *check };
-            let Some(remedy) = remedy(setting, case) else { continue };
             let place = entry.changes.last().copied().unwrap_or_default();
-            let phase = remedy.phase;
-            let step = self.step(place, Some(setting), remedy, *check, names_region);
-            steps.push((phase, place, step));
+            let mut next = remedy(setting, case);
+            while let Some(mut remedy) = next {
+                next = remedy.later.take().map(|later| *later);
+                let phase = remedy.phase;
+                let step = self.step(place, Some(setting), remedy, *check, names_region);
+                steps.push((phase, place, step));
+            }
         }
         for (place, reason) in &self.without_command {
             let step = self.step(*place, None, Remedy::none(*reason), Check::NotChecked, false);
@@ -256,6 +264,9 @@ fn remedy(setting: &Setting, case: Case<'_>) -> Option<Remedy> {
     let remedy = match setting {
         _ if is_unchanged && entry.is_known => return None,
         _ if is_unchanged => return Some(Remedy::none(NO_EARLIER_VALUE)),
+        Setting::Credential(_) | Setting::Switch(..) if !entry.is_known => {
+            return Some(Remedy::none(NO_EARLIER_VALUE));
+        }
         Setting::Key(key, part) => keys::of_key(key, part, case),
         Setting::Alias { name, .. } => keys::of_alias(name, case),
         Setting::Iam(entity, part) => iam::of_entity(entity, part, case),
@@ -271,9 +282,17 @@ fn remedy(setting: &Setting, case: Case<'_>) -> Option<Remedy> {
     if remedy.commands.is_empty() {
         return Some(remedy);
     }
-    let restores_value = entry.is_known && entry.wanted.is_some();
-    let unknown = "The trail lacks the earlier value. This only removes the access that the change \
-                   may have given, so check that others keep theirs.";
+    let is_switch = matches!(setting, Setting::RevokedPerson { .. } | Setting::Switch(..));
+    let restores_value = entry.is_known && (entry.wanted.is_some() || is_switch);
+    let unknown = match setting {
+        Setting::Key(_, KeyPart::State) => {
+            "The trail lacks the earlier value. Leave this out if the key should stay disabled."
+        }
+        _ => {
+            "The trail lacks the earlier value. This only removes the access that the change may \
+             have given, so check that others keep theirs."
+        }
+    };
     let edited = "Somebody else has edited this policy since. This keeps that edit.";
     let gap = "The trail has gaps, in which somebody may have set a newer value than this one.";
     Some(
