@@ -120,6 +120,10 @@ const DECISIONS: &[(&[&str], Decision)] = &[
         "`keystead region report` lists the keys. Move each primary back with `aws kms update-primary-region`.")),
     (&["Repair", "ChooseHistory", "SalvageKey"], NoCommand(
         "The cluster may have other keys than before, and no command knows which you want. Compare two backups with `keystead backup compare`.")),
+    (&["RepeatRevocations"], NoCommand(
+        "The credentials stay ended, and their holders need new ones. `keystead credentials list` names the revoked persons.")),
+    (&["DismissRevocations"], NoCommand(
+        "This has ended a warning. Run `keystead cluster salvage --repeat-revocations --plan` with each source of a salvage.")),
     (&["WithdrawKey"], NoCommand(
         "The record of this event lists the deleted aliases. Create those that should publish the key again.")),
     (&["AcceptSettings", "RecordDrill", "AcknowledgeAuditGap"], NoCommand(

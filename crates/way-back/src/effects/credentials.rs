@@ -56,17 +56,20 @@ pub(crate) fn remove_enrolment(event: &Event, ledger: &mut Ledger) {
     ledger.write(enrolment(event), None);
 }
 
+/// If the caller has given a name, the response has the issuer and the subject.
 fn person(event: &Event) -> Setting {
+    let is_named = event.parameters()["person"].is_string();
+    let fields = if is_named { event.response() } else { event.parameters() };
     Setting::RevokedPerson {
         account: event.account().to_owned(),
-        issuer: event.parameter("issuer").to_owned(),
-        subject: event.parameter("subject").to_owned(),
+        issuer: text(&fields["issuer"]).to_owned(),
+        subject: text(&fields["subject"]).to_owned(),
     }
 }
 
 pub(crate) fn revoke(event: &Event, ledger: &mut Ledger) {
     let parameters = event.parameters();
-    if parameters["subject"].is_string() {
+    if parameters["subject"].is_string() || parameters["person"].is_string() {
         ledger.add(person(event), true);
     }
     for id in items(&event.response()["ended"]) {
