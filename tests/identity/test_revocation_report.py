@@ -1,6 +1,7 @@
 """A revocation reports what it has found, what it has ended, and what still works."""
 
 import json
+import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -126,6 +127,27 @@ def test_the_first_administrator_leaves_and_her_applications_survive(tmp_path):
         assert not report["LeavesNoAdministrator"]
         working = [site.works(keys) for keys in (leaver.access_key, seen, of_successor, replacement)]
         assert working == [False, False, True, True]
+
+
+def test_no_printed_command_ends_a_spared_credential(site):
+    dora, application, other = Person.new(), new_user(site.node), new_user(site.node)
+    session = site.sign_in(dora)
+    there = site.sign_in(dora, account=OTHER_ACCOUNT)
+    spared, made = (make_key(site, session, user) for user in (application, other))
+    revocation = "credentials", "revoke", "--person", dora.name, "--spare", spared[0], "--yes"
+    report = json.loads(site.node.done(*revocation, "--account", ACCOUNT, "--json"))
+    for entry in report["StillWorks"]:
+        if entry["Command"]:
+            site.node.done(*shlex.split(entry["Command"])[1:], "--yes")
+    assert not site.works(there) and not site.works(made)
+
+    trace = "audit", "trace", session[0], "--output", "json"
+    assert any(f"--spare {spared[0]}" in note for note in json.loads(site.node.done(*trace))["Notes"])
+    answer = json.loads(site.node.done(*trace, "--spare", spared[0]))
+    assert answer["EndWith"]
+    for line in answer["EndWith"]:
+        site.node.done(*shlex.split(line)[1:], "--yes")
+    assert not any(step["Commands"] for step in answer["WayBack"]) and site.works(spared)
 
 
 def test_a_child_token_ends_with_the_sign_out_of_its_session(site):

@@ -5,6 +5,7 @@
 mod coverage;
 pub mod csv;
 mod search;
+mod spared;
 mod trace;
 mod transport;
 mod usage;

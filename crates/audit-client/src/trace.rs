@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::coverage::Coverage;
 use crate::search::search;
+use crate::spared;
 use crate::transport::Transport;
 
 const KEYS_PER_SEARCH: usize = 100;
@@ -64,6 +65,8 @@ pub struct Trace {
     pub coverage: Coverage,
     /// What lies beyond this trail, or beyond a revocation.
     pub notes: BTreeSet<String>,
+    /// The ids of the credentials that are no part of the leak. The trace does not follow them.
+    pub spared: BTreeSet<String>,
     /// The id or the name with which the trace began.
     start: String,
     is_of_principal: bool,
@@ -102,10 +105,12 @@ pub struct Change {
 pub async fn trace(
     trail: &mut impl Transport,
     start: &Start,
+    spared: &[CredentialId],
     period: Search,
     sees_all_accounts: bool,
 ) -> Result<Trace> {
-    let mut trace = Trace { sees_all_accounts, ..Trace::default() };
+    let spared = spared.iter().map(ToString::to_string).collect();
+    let mut trace = Trace { sees_all_accounts, spared, ..Trace::default() };
     trace.coverage.has_start = period.since.is_some();
     match start {
         Start::Credential(id) => {
@@ -125,6 +130,8 @@ pub async fn trace(
         }
     }
     trace.follow_credentials(trail, &period).await?;
+    let notes = spared::notes(trail, &trace, &period).await?;
+    trace.notes.extend(notes);
     Ok(trace)
 }
 
@@ -177,7 +184,8 @@ impl Trace {
     pub fn add_admitted(&mut self, line: &str) -> Result<()> {
         let record = parse(line)?;
         let whole = serde_json::from_str(line)?;
-        if let Some(id) = made_credential(&record.event_name, &whole) {
+        let made = made_credential(&record.event_name, &whole);
+        if let Some(id) = made.filter(|id| !self.spared.contains(*id)) {
             self.add_made(&record, &whole, id, "");
         }
         Ok(())
@@ -204,8 +212,13 @@ impl Trace {
             // The cluster forgets a deleted access key, so only the trail tells it from a misspelt one.
             let is_access_key = !id.is_temporary() && id.fingerprint().is_none();
             let is_recorded = *name != self.start || !self.addresses.is_empty();
-            let if_exists = if is_access_key && is_recorded { " --if-exists" } else { "" };
-            Some(format!("keystead credentials revoke {id} --with-descendants{if_exists}{account}"))
+            // A spared credential is not among the descendants of each one.
+            let may_miss = is_recorded && (is_access_key || !self.spared.is_empty());
+            let if_exists = if may_miss { " --if-exists" } else { "" };
+            let spare = String::from_iter(self.spared.iter().map(|id| format!(" --spare {id}")));
+            Some(format!(
+                "keystead credentials revoke {id} --with-descendants{if_exists}{spare}{account}"
+            ))
         });
         commands.collect()
     }
@@ -216,6 +229,12 @@ impl Trace {
         // The records in a file could describe a circle.
         let mut sources = chain.take(MAX_CREDENTIALS).filter_map(|link| self.id_of(&link.parent));
         sources.any(|id| !id.is_temporary())
+    }
+
+    fn is_call_of_spared(&self, record: &Record<'_>) -> bool {
+        let ids =
+            [&record.user_identity.access_key_id, record.source_access_key(), record.certificate()];
+        ids.into_iter().any(|id| self.spared.contains(id))
     }
 
     fn is_name(&self, text: &str) -> bool {
@@ -244,6 +263,9 @@ impl Trace {
             let known = self.credentials.len();
             let add_session = |line: &str| {
                 let record = parse(line)?;
+                if self.is_call_of_spared(&record) {
+                    return Ok(());
+                }
                 let signer = self.signer(&record).unwrap_or_else(|| self.start.clone());
                 self.add_effects(&record, &serde_json::from_str(line)?, &signer, since);
                 Ok(())
@@ -272,6 +294,9 @@ impl Trace {
     /// A later search counts the calls whose records name a credential.
     fn add_of_principal(&mut self, line: &str) -> Result<()> {
         let record = parse(line)?;
+        if self.is_call_of_spared(&record) {
+            return Ok(());
+        }
         if let Some(signer) = self.signer(&record) {
             self.credential(&signer, "");
         } else if !record.is_copy_for_owner() {
@@ -346,6 +371,9 @@ impl Trace {
         let text = |place: &str| whole.pointer(place)?.as_str();
         let (operation, event_id) = (record.event_name.to_string(), record.event_id.to_string());
         let made = made_credential(&operation, whole);
+        if made.is_some_and(|id| self.spared.contains(id)) {
+            return;
+        }
         // A login stores the token of its own session.
         if let Some(id) = made.filter(|id| *id != signer && *id != self.start) {
             self.add_made(record, whole, id, signer);

@@ -129,7 +129,8 @@ messages! {
         /// For a sign-out: the sessions that came from the session `id` end too, but nothing else that
         /// it has made.
         pub with_sessions: bool,
-        /// Whether it is no error that no account has the access key with this `id`.
+        /// Whether it is no error that no account has the access key with this `id`, or that an id in
+        /// `spare` is not among what ends.
         pub if_exists: bool,
         pub user: Option<String>,
         pub issuer: Option<String>,

@@ -27,6 +27,8 @@ pub struct Findings {
     pub(crate) without_command: Vec<(usize, &'static str)>,
     /// The ids of all credentials in the trace.
     pub(crate) leaked: BTreeSet<String>,
+    /// The ids of the credentials that no step may end.
+    pub(crate) spared: BTreeSet<String>,
     /// The places of the calls of others that needed the intruder's changes.
     admitted: Vec<usize>,
     /// Those who made calls with rights that the intruder had changed, but may not have needed that.
@@ -79,6 +81,7 @@ impl Findings {
         let traced =
             BTreeSet::from_iter(trace.changes.iter().map(|change| change.event_id.as_str()));
         self.leaked = trace.credentials.keys().cloned().collect();
+        self.spared.clone_from(&trace.spared);
         let mut has_begun = false;
         for (place, event) in self.history.events.iter().enumerate() {
             let signer = text(&event.identity()["accessKeyId"]);

@@ -52,6 +52,9 @@ pub struct TraceArguments {
     principal: Option<String>,
     #[arg(long, value_name = "NAME", conflicts_with_all = ["credential", "principal"], help = PERSON_HELP)]
     person: Option<String>,
+    /// Do not follow this access key or KMIP certificate, and keep it working in the printed commands; may be repeated.
+    #[arg(long, value_name = "ID")]
+    spare: Vec<CredentialId>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -64,7 +67,7 @@ pub struct TraceArguments {
 }
 
 pub async fn run(
-    TraceArguments { credential, principal, person, output, time, source, files }: TraceArguments,
+    TraceArguments { credential, principal, person, spare, output, time, source, files }: TraceArguments,
 ) -> Result<()> {
     let region = source.region.region_name();
     let (period, mut source) = (time.into_search(Filter::default())?, source.open(&files).await?);
@@ -79,10 +82,11 @@ pub async fn run(
             (format!("principal {name}"), Start::Principal(name))
         }
     };
-    let mut found = trace(&mut source, &start, period.clone(), sees_all_accounts).await?;
+    let mut found = trace(&mut source, &start, &spare, period.clone(), sees_all_accounts).await?;
     let findings = investigate(&mut source, &mut found, &period).await?;
     let present = way_back::read_present_state(&mut source, &findings).await;
-    let next_traces = way_back::next_traces(&mut source, &start, period.since, &findings).await;
+    let next_traces =
+        way_back::next_traces(&mut source, &start, period.since, &spare, &findings).await;
     let steps = findings.into_steps(&found, &present, !region.is_empty());
     found.notes.extend(is_certificate.then(|| OF_EARLIER_RECORDS.to_owned()));
     let in_region = |command: String| {

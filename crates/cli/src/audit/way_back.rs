@@ -11,7 +11,7 @@ use keystead_cluster_client::{Backend, IamLists};
 use keystead_install::prepared::operator_profile;
 use keystead_review_api::{FoundKey, GetKeyDetails, KeyDetails, Operation};
 use keystead_terminal::output::{escape_controls, print_line};
-use keystead_types::UnixMillis;
+use keystead_types::{CredentialId, UnixMillis};
 use keystead_way_back::{Check, Findings, PresentState, Step, quote};
 use serde_json::{Value, json};
 
@@ -88,6 +88,7 @@ pub async fn next_traces(
     source: &mut Source,
     start: &Start,
     since: Option<u64>,
+    spared: &[CredentialId],
     findings: &Findings,
 ) -> Vec<String> {
     let sought = match start {
@@ -106,9 +107,10 @@ pub async fn next_traces(
     }
     let since = since.map(|since| format!(" --since {}", UnixMillis(since.saturating_mul(1000))));
     let since = since.unwrap_or_default();
+    let spare = String::from_iter(spared.iter().map(|id| format!(" --spare {id}")));
     let regions = regions.iter().filter_map(|region| quote(region));
     regions
-        .map(|region| format!("keystead audit trace {sought}{since} --region {region}"))
+        .map(|region| format!("keystead audit trace {sought}{since}{spare} --region {region}"))
         .collect()
 }
 

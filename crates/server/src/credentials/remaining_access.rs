@@ -35,6 +35,13 @@ fn person_options(issuer_url: &str, subject: &str) -> Option<String> {
     Some(format!("{} {}", option("issuer", issuer_url)?, option("subject", subject)?))
 }
 
+/// A further command must not end what this one spares, although it may not know those ids.
+fn spare_options(planned: &Planned<'_>) -> String {
+    let ids = &planned.command.kept;
+    let if_exists = if ids.is_empty() { "" } else { " --if-exists" };
+    ids.iter().map(|id| format!(" --spare {id}")).chain([if_exists.to_owned()]).collect()
+}
+
 fn first_names(names: impl Iterator<Item = String>) -> String {
     let mut names = Vec::from_iter(names.take(MAX_NAMED + 1));
     if names.len() > MAX_NAMED {
@@ -85,11 +92,19 @@ impl Call<'_> {
                 None,
             ));
         }
-        if is_found {
+        if is_found && planned.command.kept.is_empty() {
             entries.push(unchecked(
                 "Access that it has given to others by a policy, a grant or a role's trust stays. So \
                  does a credential whose maker is unknown.",
                 self.trace_command(planned),
+            ));
+        }
+        if is_found && !planned.command.kept.is_empty() {
+            // The target has honest changes too, and only a person knows when the others began.
+            entries.push(unchecked(
+                "Access that it has given to others by a policy, a grant or a role's trust stays. After \
+                 a leak, run `keystead audit trace` with --since, and with the same --spare.",
+                None,
             ));
         }
         entries.extend(self.other_regions(planned, is_found));
@@ -248,8 +263,9 @@ impl Call<'_> {
         });
         let entries = others.map(|account| {
             let link = CredentialLink::person(account.number(), issuer.as_str(), subject);
-            let command = person_options(&issuer.url(), subject)
-                .map(|options| format!("{REVOKE} {options} --account {account}"));
+            let command = person_options(&issuer.url(), subject).map(|options| {
+                format!("{REVOKE} {options}{} --account {account}", spare_options(planned))
+            });
             if self.view.people().get(&link).is_some() {
                 let what = format!(
                     "The person has signed in to account {account}, and is not revoked there."
@@ -304,10 +320,14 @@ impl Call<'_> {
 
     /// Returns the arguments of the revocations that would end the target in another Region.
     fn targets_in_other_regions(&self, planned: &Planned<'_>, is_found: bool) -> Vec<String> {
+        let spare = spare_options(planned);
         let target = match &planned.target {
-            Selected::User(name) => return Vec::from_iter(option("user", name.as_str())),
+            Selected::User(name) => {
+                return Vec::from_iter(option("user", name.as_str()).map(|user| user + &spare));
+            }
             Selected::Person(person) => {
-                return Vec::from_iter(person_options(&person.issuer.url(), &person.subject));
+                let options = person_options(&person.issuer.url(), &person.subject);
+                return Vec::from_iter(options.map(|options| options + &spare));
             }
             Selected::Credential(target) => target,
         };
@@ -317,7 +337,7 @@ impl Call<'_> {
         if id.is_temporary() && is_found {
             return Vec::new();
         }
-        if id.is_access_key() {
+        if id.is_access_key() && spare.is_empty() {
             return vec![format!("{id}{descendants} --if-exists")];
         }
         // That Region may not know the certificate, and so would miss others with the same key.
@@ -327,6 +347,6 @@ impl Call<'_> {
         let given = target.certificate.as_ref().map(|given| lower_hex(&given.public_key_sha256));
         let public_key = given.or(known.map(|record| record.public_key.clone()));
         let ids = std::iter::once(id.to_string()).chain(public_key);
-        ids.map(|id| format!("{id}{descendants}")).collect()
+        ids.map(|id| format!("{id}{descendants}{spare}")).collect()
     }
 }

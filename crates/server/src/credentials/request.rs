@@ -40,6 +40,7 @@ pub struct PeopleFilter {
 pub struct Revocation {
     pub target: Target,
     pub spare: Vec<CredentialId>,
+    pub if_exists: bool,
 }
 
 pub enum Target {
@@ -52,7 +53,6 @@ pub struct CredentialTarget {
     pub id: CredentialId,
     pub with_descendants: bool,
     pub with_sessions: bool,
-    pub if_exists: bool,
     /// Present if the request has the whole certificate.
     pub certificate: Option<GivenCertificate>,
 }
@@ -175,8 +175,8 @@ impl Revocation {
             person,
             spare,
         } = input;
-        if if_exists && id.is_none() {
-            return Err(invalid("IfExists needs Id."));
+        if if_exists && id.is_none() && spare.is_empty() {
+            return Err(invalid("IfExists needs Id or Spare."));
         }
         let is_session = |id: &str| parse_id(id.trim()).is_ok_and(|id| id.is_temporary());
         if with_sessions && !id.as_deref().is_some_and(is_session) {
@@ -188,8 +188,7 @@ impl Revocation {
             )));
         }
         let credential = |id, certificate| {
-            let target =
-                CredentialTarget { id, with_descendants, with_sessions, if_exists, certificate };
+            let target = CredentialTarget { id, with_descendants, with_sessions, certificate };
             Target::Credential(target)
         };
         let target = match (id, certificate, user, person, issuer, subject) {
@@ -211,7 +210,7 @@ impl Revocation {
             }
         };
         let spare = spare.iter().map(|id| parse_id(id.trim())).collect::<Result<_, _>>()?;
-        Ok(Self { target, spare })
+        Ok(Self { target, spare, if_exists })
     }
 
     fn parameters(&self) -> Parameters {

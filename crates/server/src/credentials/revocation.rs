@@ -46,7 +46,8 @@ impl Call<'_> {
         let mut command = self.authorised_command(&target)?;
         self.check_version(revocation)?;
         // A key that still works in another account must not pass for one that has ended.
-        if let Selected::Credential(CredentialTarget { id, if_exists: true, .. }) = target
+        if let Selected::Credential(CredentialTarget { id, .. }) = target
+            && revocation.if_exists
             && self.view.access_key_by_text(id.as_str()).is_none()
             && matches!(self.view.plan_revocation(&command), Err(Reason::AccessKeyNotFound))
         {
@@ -56,7 +57,9 @@ impl Call<'_> {
         }
         let mut plan = self.plan(&command)?;
         if !revocation.spare.is_empty() {
-            revocation.spare.iter().try_for_each(|id| self.check_spared(id, &target, &plan))?;
+            for id in &revocation.spare {
+                self.check_spared(id, revocation.if_exists, &target, &plan)?;
+            }
             command.kept = revocation.spare.iter().map(ToString::to_string).collect();
             plan = self.plan(&command)?;
         }
@@ -157,6 +160,7 @@ impl Call<'_> {
     fn check_spared(
         &self,
         id: &CredentialId,
+        may_be_elsewhere: bool,
         target: &Selected<'_>,
         plan: &RevocationPlan,
     ) -> Result<(), Error> {
@@ -166,6 +170,7 @@ impl Call<'_> {
         let ended = plan.ended.iter().filter(|one| one.id == *id && self.can_see(one));
         match ended.map(|credential| credential.can_be_kept()).max() {
             Some(true) => Ok(()),
+            None if may_be_elsewhere && !id.is_temporary() => Ok(()),
             Some(false) => Err(invalid(format!(
                 "{id} cannot be spared. Only an access key or a KMIP certificate works without the \
                  credential or the user that it stems from."

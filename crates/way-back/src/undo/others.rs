@@ -16,9 +16,16 @@ pub(super) fn of_credential(id: &str, case: Case<'_>) -> Option<Remedy> {
             let reason = format!("{id} has ended for good. Its holder needs a new credential.");
             return Some(Remedy::none(reason));
         }
-        (_, None) if id.starts_with("ASIA") => REVOKE,
-        // Another step may have ended it already.
-        (_, None) => "credentials revoke --with-descendants --if-exists --yes",
+        (_, None) if case.findings.spared.contains(id) => return None,
+        (_, None) if id.starts_with("ASIA") && case.findings.spared.is_empty() => REVOKE,
+        // Another step may have ended it already, and a spared credential need not stem from it.
+        (_, None) => {
+            let revoke =
+                Command::keystead("credentials revoke --with-descendants --if-exists --yes", &[id]);
+            let spared = case.findings.spared.iter();
+            let revoke = spared.fold(revoke, |command, id| command.with("spare", id));
+            return Some(Remedy::run(Phase::Credentials, [revoke]));
+        }
         (_, Some("Active")) if case.findings.leaked.contains(id) => return None,
         (_, Some("Active")) => {
             let activate = Command::keystead("access-key activate", &[id]);

@@ -18,6 +18,7 @@ use crate::arguments::certificate_file;
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("target").required(true)))]
+#[command(group(ArgGroup::new("may_be_missing").args(["id", "spare"]).multiple(true)))]
 pub struct RevokeArguments {
     /// Access key id (AKIA…), id of a session or a token (ASIA…), or SHA-256 fingerprint of a certificate.
     #[arg(group = "target")]
@@ -43,8 +44,8 @@ pub struct RevokeArguments {
     /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
     #[arg(long, value_name = "ID")]
     spare: Vec<String>,
-    /// Succeed also if the Region has no such access key, as after its deletion.
-    #[arg(long, conflicts_with_all = ["certificate", "user", "person", "issuer"])]
+    /// Succeed also if the Region has no such access key, as after its deletion, or if an id of --spare is not in the plan.
+    #[arg(long, requires = "may_be_missing")]
     if_exists: bool,
     /// Show the plan, and change nothing.
     #[arg(long = "plan")]
@@ -110,7 +111,7 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
         if result.differs_from(&plan) {
             result.print("The plan has changed meanwhile. These credentials have ended")?;
         }
-        output::print_line(result.conclusion(arguments.if_exists))?;
+        output::print_line(result.conclusion(arguments.if_exists && arguments.id.is_some()))?;
     }
     let count = result.not_ended_count();
     ensure!(
