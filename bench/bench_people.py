@@ -1,7 +1,7 @@
 """A page of people and the revocation of one, with 100,000 people beside 10,000.
 
-Each person signs in once, as an administrator. Each revocation names its person by the verified name.
-The two nodes take turns.
+Each person signs in once, as an administrator. Each revocation names its person by the verified
+name. The two nodes take turns.
 """
 
 import argparse

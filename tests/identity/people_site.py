@@ -63,10 +63,14 @@ class Site:
         self, person: Person, session: str = "work", account: str = ACCOUNT, **claims: Any
     ) -> Keys:
         """Signs in at the last node, so that the commands ask another one."""
-        reply = self.nodes[-1].client("sts").assume_role_with_web_identity(
-            RoleArn=self.roles[account]["Arn"],
-            RoleSessionName=session,
-            WebIdentityToken=person.token(**claims),
+        reply = (
+            self.nodes[-1]
+            .client("sts")
+            .assume_role_with_web_identity(
+                RoleArn=self.roles[account]["Arn"],
+                RoleSessionName=session,
+                WebIdentityToken=person.token(**claims),
+            )
         )
         return tuple(sessions.keys_of(reply))
 

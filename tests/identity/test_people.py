@@ -61,7 +61,11 @@ def test_no_input_of_a_caller_makes_a_view_name_another_person(site, tmp_path):
 
     own = site.sign_in(chief, "laptop")
     calls_of_chief = {encrypt(site, keys, key) for keys in (own, chained(own, "job"))}
-    subjects = [chief.name, f"x) {chief.name} ({ISSUER.url} {chief.subject}", f"\u202e{chief.name}\n"]
+    subjects = [
+        chief.name,
+        f"x) {chief.name} ({ISSUER.url} {chief.subject}",
+        f"\u202e{chief.name}\n",
+    ]
     claims = [
         {"email": chief.name},
         {"email": chief.name, "email_verified": False},

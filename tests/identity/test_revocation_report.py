@@ -64,7 +64,9 @@ def test_only_an_operator_is_told_of_the_second_account(site):
     assert OTHER_ACCOUNT in site.node.run(*revocation).stderr
     assert "only in part" in site.node.done(*revocation, "--account", ACCOUNT)
     assert not site.works(here) and site.works(there)
-    [command] = checked_commands(json.loads(site.node.done(*revocation, "--account", ACCOUNT, "--json")))
+    [command] = checked_commands(
+        json.loads(site.node.done(*revocation, "--account", ACCOUNT, "--json"))
+    )
     assert site.node.done(*command, "--yes").rstrip().endswith(f"{EFFECT}.")
     assert not site.works(there)
 
@@ -104,7 +106,10 @@ def test_the_first_administrator_leaves_and_her_applications_survive(tmp_path):
     with running_site(tmp_path) as site:
         root = site.node.credentials(ACCOUNT)
         leaver = new_user(site.node, allow("*"))
-        successor, application = new_user(site.node, allow("*")), new_user(site.node, allow("kms:*"))
+        successor, application = (
+            new_user(site.node, allow("*")),
+            new_user(site.node, allow("kms:*")),
+        )
         for user in successor, application:
             iam_of(site.node).delete_access_key(UserName=user.name, AccessKeyId=user.access_key[0])
         of_successor = make_key(site, leaver.access_key, successor)
@@ -122,10 +127,14 @@ def test_the_first_administrator_leaves_and_her_applications_survive(tmp_path):
 
         report = site.revoke("--user", leaver.name, "--spare", of_successor[0], caller=of_successor)
         assert ids(report["Ended"]) == {leaver.access_key[0], seen[0]}
-        spared = {row["Id"]: (row["IsSecretSeen"], bool(row["LastUsed"])) for row in report["Spared"]}
+        spared = {
+            row["Id"]: (row["IsSecretSeen"], bool(row["LastUsed"])) for row in report["Spared"]
+        }
         assert spared == {of_successor[0]: (True, True), replacement[0]: (False, True)}
         assert not report["LeavesNoAdministrator"]
-        working = [site.works(keys) for keys in (leaver.access_key, seen, of_successor, replacement)]
+        working = [
+            site.works(keys) for keys in (leaver.access_key, seen, of_successor, replacement)
+        ]
         assert working == [False, False, True, True]
 
 
@@ -142,7 +151,9 @@ def test_no_printed_command_ends_a_spared_credential(site):
     assert not site.works(there) and not site.works(made)
 
     trace = "audit", "trace", session[0], "--output", "json"
-    assert any(f"--spare {spared[0]}" in note for note in json.loads(site.node.done(*trace))["Notes"])
+    assert any(
+        f"--spare {spared[0]}" in note for note in json.loads(site.node.done(*trace))["Notes"]
+    )
     answer = json.loads(site.node.done(*trace, "--spare", spared[0]))
     assert answer["EndWith"]
     for line in answer["EndWith"]:
@@ -155,7 +166,11 @@ def test_a_child_token_ends_with_the_sign_out_of_its_session(site):
     shell = site.node.shell(
         AWS_ACCESS_KEY_ID=session[0], AWS_SECRET_ACCESS_KEY=session[1], AWS_SESSION_TOKEN=session[2]
     )
-    parent = Vault(site.node.endpoint, keystead("credentials", "token", env=shell).stdout.strip(), site.node.authority)
+    parent = Vault(
+        site.node.endpoint,
+        keystead("credentials", "token", env=shell).stdout.strip(),
+        site.node.authority,
+    )
     child = parent.child()
     grandchild = child.child()
     assert grandchild.status("/auth/token/lookup-self") == 200
@@ -176,18 +191,31 @@ def test_the_list_calls_no_dead_token_active(tmp_path):
         def check(expected_active):
             listed = json.loads(site.run("credentials", "list", "--json", "--kind", "token").stdout)
             active = {row["Id"] for row in listed["Credentials"] if row["Status"] == "Active"}
-            vaults = {one["accessor"]: Vault(node.endpoint, one["client_token"], node.authority) for one in tokens}
-            working = {name for name, vault in vaults.items() if vault.status("/auth/token/lookup-self") == 200}
+            vaults = {
+                one["accessor"]: Vault(node.endpoint, one["client_token"], node.authority)
+                for one in tokens
+            }
+            working = {
+                name
+                for name, vault in vaults.items()
+                if vault.status("/auth/token/lookup-self") == 200
+            }
             assert active == working and len(active) == expected_active
 
         user, other = new_user(node, allow("*")), new_user(node)
         limit = iam.create_policy(PolicyName="limit", PolicyDocument=json.dumps(policy(allow("*"))))
         limited = sessions.assume(
-            user.client("sts"), sessions.new_role(node), PolicyArns=[{"arn": limit["Policy"]["Arn"]}]
+            user.client("sts"),
+            sessions.new_role(node),
+            PolicyArns=[{"arn": limit["Policy"]["Arn"]}],
         )
         tokens = [child_of(site.sign_in(Person.new())), child_of(sessions.keys_of(limited))]
         for holder in user, other:
-            tokens.append(Vault(node.endpoint, lasting_token(node, holder), node.authority).auth("token/create"))
+            tokens.append(
+                Vault(node.endpoint, lasting_token(node, holder), node.authority).auth(
+                    "token/create"
+                )
+            )
         check(4)
         provider = f"arn:aws:iam::{ACCOUNT}:oidc-provider/{ISSUER.name}"
         iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=provider)
@@ -214,7 +242,11 @@ def test_revoked_persons_come_in_pages():
 
         subjects = [f"a:/ {number}" for number in range(1001)]
         with ThreadPoolExecutor(8) as pool:
-            list(pool.map(lambda one: call("RevokeCredentials", Issuer=ISSUER.url, Subject=one), subjects))
+            list(
+                pool.map(
+                    lambda one: call("RevokeCredentials", Issuer=ISSUER.url, Subject=one), subjects
+                )
+            )
         first = call("ListCredentials")
         second = call("ListCredentials", Marker=first["NextMarker"])
         listed = [row["Subject"] for page in (first, second) for row in page["RevokedPersons"]]

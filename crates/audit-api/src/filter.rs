@@ -2,10 +2,10 @@
 
 use keystead_audit_store::{Field, Record, Term, short_fingerprint};
 use keystead_crypto::fips::Service;
-use keystead_types::IpNetwork;
+use keystead_types::{IpNetwork, Person};
 use serde::{Deserialize, Serialize};
 
-use crate::person::SelectedPeople;
+use crate::person::{SelectedPeople, is_never_a_person};
 
 /// A record matches if it fits every field that is set.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -75,6 +75,24 @@ impl Filter {
             .any(Term::is_of_credentials)
     }
 
+    /// Returns the texts of the filter that may be the names of people.
+    pub fn possible_names(&self) -> impl Iterator<Item = &str> {
+        let principal = self.principal.as_deref().filter(|text| !is_never_a_person(text));
+        let texts = principal.into_iter().chain(self.person.as_deref());
+        texts.filter(|text| Person::is_valid_name(text))
+    }
+
+    /// `people_named` returns the known people with a name.
+    ///
+    /// # Errors
+    /// Several people have a name, or nobody has that of `person`.
+    pub fn select_people<I: IntoIterator<Item = Person>>(
+        &self,
+        people_named: impl Fn(&str) -> I,
+    ) -> Result<SelectedPeople, String> {
+        SelectedPeople::of(self.person.as_deref(), self.principal.as_deref(), people_named)
+    }
+
     /// If `key` is an alias, it also stands for `alias_targets`: the ids of the keys that it names.
     pub fn conditions(
         &self,
@@ -100,7 +118,7 @@ impl Filter {
                 .map(|field| terms(field, &access_keys))
                 .concat(),
             terms(Field::SourceAddress, self.source_address.as_slice()),
-            people.principal_terms(self),
+            people.principal_terms(self.principal.clone()),
             terms(Field::Person, people.of_person.as_slice()),
             terms(Field::EventName, &self.operations),
             terms(Field::Result, self.result.as_slice()),

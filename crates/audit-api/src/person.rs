@@ -3,9 +3,7 @@
 use keystead_audit_store::{Field, Term};
 use keystead_types::{Person, PersonChoice};
 
-use crate::filter::Filter;
-
-/// The people whom a [`Filter`] means.
+/// The people whom a `Filter` means.
 #[derive(Debug, Clone, Default)]
 pub struct SelectedPeople {
     /// The id of the person of `Filter::person`.
@@ -14,31 +12,19 @@ pub struct SelectedPeople {
     of_principal: Option<Person>,
 }
 
-impl Filter {
-    /// Returns the texts of the filter that may be the names of people.
-    pub fn possible_names(&self) -> impl Iterator<Item = &str> {
-        let principal = self.principal.as_deref().filter(|text| !is_never_a_person(text));
-        let texts = principal.into_iter().chain(self.person.as_deref());
-        texts.filter(|text| Person::is_valid_name(text))
-    }
-}
-
 /// No name of a person may change what an ARN or a unique id finds.
-fn is_never_a_person(principal: &str) -> bool {
+pub(crate) fn is_never_a_person(principal: &str) -> bool {
     principal.contains(':') || Term(Field::Principal, principal.to_owned()).is_of_credentials()
 }
 
 impl SelectedPeople {
-    /// `people_named` returns the known people with a name.
-    ///
-    /// # Errors
-    /// Several people have a name, or nobody has that of `Filter::person`.
-    pub fn of<I: IntoIterator<Item = Person>>(
-        filter: &Filter,
+    pub(crate) fn of<I: IntoIterator<Item = Person>>(
+        person: Option<&str>,
+        principal: Option<&str>,
         people_named: impl Fn(&str) -> I,
     ) -> Result<Self, String> {
         let find = |name: &str| Person::only_one(name, people_named(name));
-        let of_person = match filter.person.as_deref().map(PersonChoice::parse).transpose()? {
+        let of_person = match person.map(PersonChoice::parse).transpose()? {
             None => None,
             Some(PersonChoice::Subject(issuer, subject)) => {
                 Some(Person { issuer: issuer.url(), subject, name: String::new() })
@@ -50,7 +36,7 @@ impl SelectedPeople {
                 )
             })?),
         };
-        let principal = filter.principal.as_deref().filter(|text| !is_never_a_person(text));
+        let principal = principal.filter(|text| !is_never_a_person(text));
         let of_principal = principal.map(find).transpose()?.flatten();
         Ok(Self { of_person: of_person.as_ref().map(Person::id), of_principal })
     }
@@ -65,8 +51,8 @@ impl SelectedPeople {
         })
     }
 
-    pub(crate) fn principal_terms(&self, filter: &Filter) -> Vec<Term> {
-        match (filter.principal.clone(), &self.of_principal) {
+    pub(crate) fn principal_terms(&self, principal: Option<String>) -> Vec<Term> {
+        match (principal, &self.of_principal) {
             (None, _) => Vec::new(),
             (Some(name), None) => vec![Term(Field::Principal, name)],
             // A user or a role may have the same name.

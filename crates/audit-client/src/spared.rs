@@ -12,7 +12,7 @@ use crate::transport::Transport;
 const MAX_REVOCATIONS: usize = 1000;
 
 /// An intruder can spare credentials too, so an earlier revocation spares nothing in a trace.
-pub(crate) async fn notes(
+pub async fn notes_on_spared(
     trail: &mut impl Transport,
     trace: &Trace,
     period: &Search,

@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use crate::coverage::Coverage;
 use crate::search::search;
-use crate::spared;
 use crate::transport::Transport;
 
 const KEYS_PER_SEARCH: usize = 100;
@@ -130,8 +129,6 @@ pub async fn trace(
         }
     }
     trace.follow_credentials(trail, &period).await?;
-    let notes = spared::notes(trail, &trace, &period).await?;
-    trace.notes.extend(notes);
     Ok(trace)
 }
 

@@ -29,9 +29,7 @@ pub(crate) async fn select_people(
     }
     let view = region.view();
     let account = filter.account.as_ref().and_then(|text| text.parse().ok());
-    SelectedPeople::of(filter, |name| {
-        view.people().named(account, name).map(PersonRecord::to_person)
-    })
+    filter.select_people(|name| view.people().named(account, name).map(PersonRecord::to_person))
 }
 
 pub(crate) fn conditions(filter: &Filter, people: &SelectedPeople, view: &View) -> Vec<Vec<Term>> {

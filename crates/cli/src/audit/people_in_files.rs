@@ -1,5 +1,6 @@
 //! Finds the people with a name in the records themselves, when no cluster can be asked.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Error, Result};
@@ -22,12 +23,12 @@ impl PeopleInFiles {
     ) -> Result<SelectedPeople> {
         let key = |name: &str| (filter.account.clone(), name.to_owned());
         for name in filter.possible_names() {
-            if !self.0.contains_key(&key(name)) {
-                self.0.insert(key(name), people_named(name, filter, &search)?);
+            if let Entry::Vacant(unknown) = self.0.entry(key(name)) {
+                unknown.insert(people_named(name, filter, &search)?);
             }
         }
         let known = |name: &str| self.0.get(&key(name)).cloned().unwrap_or_default();
-        SelectedPeople::of(filter, known).map_err(Error::msg)
+        filter.select_people(known).map_err(Error::msg)
     }
 }
 

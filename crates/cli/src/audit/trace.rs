@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_api::Filter;
-use keystead_audit_client::{Start, Trace, trace};
+use keystead_audit_client::{Start, Trace, notes_on_spared, trace};
 use keystead_terminal::output::{OutputFormat, escape_controls, print_line, print_section};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::CredentialId;
@@ -84,6 +84,8 @@ pub async fn run(
     };
     let mut found = trace(&mut source, &start, &spare, period.clone(), sees_all_accounts).await?;
     let findings = investigate(&mut source, &mut found, &period).await?;
+    let on_spared = notes_on_spared(&mut source, &found, &period).await?;
+    found.notes.extend(on_spared);
     let present = way_back::read_present_state(&mut source, &findings).await;
     let next_traces =
         way_back::next_traces(&mut source, &start, period.since, &spare, &findings).await;

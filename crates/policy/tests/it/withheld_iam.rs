@@ -172,7 +172,7 @@ fn random_statement(rng: &mut Rng) -> Value {
             let effect = rng.choice(["Allow", "Allow", "Deny"]).unwrap();
             let element = rng.choice(["Action", "NotAction"]).unwrap();
             let count = rng.usize(1..3);
-            statement(effect, element, &rng.choose_multiple(patterns.into_iter(), count))
+            statement(effect, element, &rng.choose_multiple(patterns, count))
         }
     };
     if rng.u8(..4) == 0 {

@@ -12,7 +12,7 @@ use keystead_state::{Credential, CredentialStatus};
 use keystead_types::{AccountId, CredentialKind, Principal};
 
 use super::Call;
-use super::revocation::{Planned, Selected};
+use super::planned::{Planned, Selected};
 
 /// Whoever may do these can give anybody else any access.
 const ADMINISTRATION: [Action; 2] =

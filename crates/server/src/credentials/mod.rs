@@ -4,6 +4,7 @@ mod administrators;
 mod evidence;
 mod list;
 mod people;
+mod planned;
 mod remaining_access;
 mod report;
 mod request;

@@ -1,6 +1,7 @@
 //! ListPeople and ReadmitPerson, and how a name selects a person.
 
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_audit::Parameters;
 use keystead_policy::action;
 use keystead_region::use_source::UseGaps;
 use keystead_review_api::credentials as api;
@@ -10,7 +11,6 @@ use keystead_state::proto::{self, CredentialLink, PersonRecord};
 use keystead_types::{AccountId, Issuer, Person, PersonChoice};
 
 use super::list::PAGE_ROWS;
-use super::report::person_parameters;
 use super::request::PeopleFilter;
 use super::{Answer, Call, invalid, not_found};
 
@@ -161,4 +161,11 @@ impl Call<'_> {
             ..Answer::new(&api::Readmission { person })?
         })
     }
+}
+
+pub(super) fn person_parameters(person: &api::Person) -> Parameters {
+    Parameters::new()
+        .text_if_any("issuer", &person.issuer)
+        .text_if_any("subject", &person.subject)
+        .text("name", &person.name)
 }

@@ -10,8 +10,8 @@ use keystead_types::{AccountId, CredentialKind, UserId, lower_hex};
 
 use super::Call;
 use super::people::SelectedPerson;
+use super::planned::{Planned, Selected};
 use super::request::CredentialTarget;
-use super::revocation::{Planned, Selected};
 
 /// An entry names at most so many credentials or people.
 const MAX_NAMED: usize = 10;

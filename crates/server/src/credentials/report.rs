@@ -7,9 +7,9 @@ use keystead_review_api::credentials as api;
 use keystead_state::{Credential, PEOPLE_VERSION};
 use keystead_types::{AccountId, CredentialId, CredentialKind, OidcProviderArn, UserId, UserName};
 
-use super::people::SelectedPerson;
+use super::people::{SelectedPerson, person_parameters};
+use super::planned::{Planned, Selected};
 use super::request::CredentialTarget;
-use super::revocation::{Planned, Selected};
 use super::{Call, not_found};
 
 /// So many credentials are named in each list of an answer, and in its audit record.
@@ -229,13 +229,6 @@ impl Call<'_> {
 
 fn has_descendants(output: &api::Revocation) -> bool {
     !output.ended.is_empty() || !output.spared.is_empty() || output.not_ended_count > 0
-}
-
-pub(super) fn person_parameters(person: &api::Person) -> Parameters {
-    Parameters::new()
-        .text_if_any("issuer", &person.issuer)
-        .text_if_any("subject", &person.subject)
-        .text("name", &person.name)
 }
 
 /// Returns the `responseElements` of the audit record.

@@ -10,31 +10,14 @@ use keystead_review_api::credentials as api;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason, revoke_credentials};
 use keystead_state::{CREDENTIALS_VERSION, RevocationPlan, SPARING_VERSION};
-use keystead_types::{CredentialId, CredentialKind, UserName};
+use keystead_types::{CredentialId, CredentialKind};
 
 use super::evidence::Evidence;
-use super::people::SelectedPerson;
+use super::planned::{Planned, Selected};
 use super::report::recorded;
 use super::request::{CredentialTarget, Revocation, Target};
 use super::rights::{ONLY_OPERATORS, REVOKE};
 use super::{Answer, Call, denied, invalid, not_found};
-
-/// The target of a revocation, after a name has selected its person.
-pub(super) enum Selected<'r> {
-    Credential(&'r CredentialTarget),
-    User(&'r UserName),
-    Person(SelectedPerson),
-}
-
-/// A revocation that is ready to be proposed.
-pub(super) struct Planned<'r> {
-    pub target: Selected<'r>,
-    pub command: proto::RevokeCredentials,
-    pub plan: RevocationPlan,
-    /// Why the caller may not end each credential of `RevocationPlan::spared`, by its id.
-    pub reasons: BTreeMap<String, String>,
-    pub evidence: &'r Evidence,
-}
 
 impl Call<'_> {
     pub(super) fn revoke(

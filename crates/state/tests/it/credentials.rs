@@ -232,7 +232,7 @@ fn a_salvage_keeps_revocations_and_a_comparison_names_those_that_are_missing() {
     revoke(&mut node, command.clone());
     let salvage = node.view.salvage_command(&other.view, other.view.key(&key_id(3)).unwrap());
     assert_eq!(node.run(Operation::SalvageKey(salvage)), done());
-    let expected = proto::CredentialLink::person(OWNER, "idp.example", "ann smith");
+    let expected = CredentialLink::person(OWNER, "idp.example", "ann smith");
     let revoked = Vec::from_iter(node.view.revoked_persons(account(OWNER), String::new()));
     assert_eq!(revoked, [expected]);
 

@@ -185,6 +185,7 @@ fn a_user_keeps_the_credentials_from_after_the_revocation() {
             ClientCertificate { id, public_key: "key".into(), begins, expires: begins.plus(DAY) };
         let record = proto::CertificateRecord::new(&later, Some(OWNER), &iam::user_id(0));
         let identities = vec![proto::IdentityUseRecord {
+            sign_in: None,
             id: later.id.to_string(),
             at_ms: begins.0,
             service: "kms".into(),
