@@ -51,6 +51,7 @@ ON_A_SERVER = [
     *("config", "cluster init", "server", "node", "cluster status", "health", "diagnose"),
     *("cluster adopt-settings", "cluster join-token", "cluster issue-node-cert", "console"),
     *("provider", "login", "logout", "credentials renew", "credentials exchange"),
+    *("credentials people", "credentials revoke --person"),
     *("credentials readmit", "account revoke-sessions", "backup", "cluster salvage"),
     *("seal", "unseal", "break-glass", "root-key"),
 ]
@@ -272,16 +273,16 @@ def check_the_node(shell, node):
 
 
 def sign_in(shell, provider):
-    person = provider.person("staff")
+    person = provider.person("staff", email="dora@shop.example", email_verified=True)
     provider.client_secret, provider.person_at_device = None, person
-    shell.samples |= {"https://sso.example": provider.url, "248289761001": person.subject}
+    shell.samples |= {"https://sso.example": provider.url}
     shell.confirm("provider connect")
     shell.run("login", "credentials renew", "logout")
     shell.write("token", provider.id_token(person))
     shell.samples["deploy"] = "key-users"
     shell.run("credentials exchange", "account revoke-sessions")
-    who = f"--issuer {provider.url} --subject {person.subject}"
-    shell.prepare(f"keystead credentials revoke {who} --yes")
+    shell.run("credentials people")
+    shell.confirm("credentials revoke --person")
     shell.run("credentials readmit")
 
     [port] = ports.take(1)

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import shlex
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -99,10 +98,17 @@ class Site:
         return json.loads(done.stdout)
 
 
+def words_of(line: str) -> list[str]:
+    """Returns the arguments that `sh` would give to the command of a line."""
+    script = f"keystead() {{ printf '%s\\0' \"$@\"; }}; {line}"
+    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
+    return done.stdout.split("\0")[:-1]
+
+
 def checked_commands(report: Any) -> list[list[str]]:
     """Returns the arguments of the commands that end what is known to work still."""
     lines = [entry["Command"] for entry in report["StillWorks"] if entry["IsChecked"]]
-    return [shlex.split(line)[1:] for line in lines if line]
+    return [words_of(line) for line in lines if line]
 
 
 @contextlib.contextmanager

@@ -40,6 +40,7 @@ def new_key(site):
 def test_the_list_has_a_sign_in_at_another_node_at_once(site):
     dora, unnamed = Person.new(), Person(unique_name("sub"), None)
     site.sign_in(dora)
+    site.sign_in(dora, email=None)
     site.sign_in(unnamed, email=dora.name, preferred_username=dora.name)
     [row] = people(site, "--person", dora.name.upper())
     assert dora.as_json().items() <= row.items()
@@ -95,15 +96,18 @@ def test_no_input_of_a_caller_makes_a_view_name_another_person(site, tmp_path):
     column = table[0].index("Person")
     cells = [line[column:] for line in table[1:]]
     assert len(cells) == len(callers) + 2 and cells.count(shown) == 2
-    assert all(cell in ("", shown) or cell.startswith("no verified name (") for cell in cells)
+    assert all(
+        cell in ("", shown) or cell.startswith("without a verified name (") for cell in cells
+    )
     exported = site.run("audit", "export", "--key", key, "--output", "csv", "--with-person").stdout
     assert [row["person"] for row in csv.DictReader(exported.splitlines())].count(shown) == 2
 
     for words in [], ["--person", chief.name]:
         usage = json.loads(site.run("key", "usage", key, "--json", *words).stdout)["Usage"]
-        named = [row for row in usage if row.get("Person", {}).get("Name")]
-        assert [row["Person"] for row in named] == [chief.as_json()] * 2
-        assert len(usage) == (2 if words else len(callers) + 2)
+        users = [person for row in usage for person in row.get("People", [])]
+        assert [one for one in users if one["Name"]] == [chief.as_json() | {"Uses": 1}] * 2
+        assert len(users) == (2 if words else len(callers) + 1)
+        assert len({row["Principal"] for row in usage}) == len(usage)
 
     traced = site.run("audit", "trace", "--person", chief.name, "--output", "json").stdout
     assert [row["Person"] for row in json.loads(traced)["Credentials"] if row["Calls"]].count(
@@ -117,6 +121,10 @@ def test_the_name_of_a_person_hides_no_user_and_other_names_find_sessions(site):
     namesake = site.sign_in(Person(unique_name("sub"), None), role_session_name=user.name)
     calls = {encrypt(site, credentials, key) for credentials in (user.access_key, namesake)}
     assert found(site, "--principal", user.name) == calls
+    traced = site.run("audit", "trace", "--principal", user.name, "--output", "json").stdout
+    assert user.access_key[0] in traced and namesake[0] not in traced
+    site.sign_in(Person(unique_name("sub"), None), role_session_name=user.name)
+    assert len(found(site, "--principal", user.name)) == 1
     job = unique_name("job")
     call = encrypt(site, site.sign_in(Person(unique_name("sub"), None), job), key)
     assert found(site, "--principal", job) == {call}
@@ -131,11 +139,12 @@ def test_an_ambiguous_name_selects_nobody(site):
         ["credentials", "revoke", "--yes", "--person"],
         ["credentials", "list", "--person"],
         ["audit", "search", "--person"],
-        ["audit", "search", "--principal"],
         ["audit", "trace", "--person"],
     ]:
         error = site.run(*words, first.name, status=3).stderr
         assert first.subject in error and second.subject in error
+    by_principal = site.run("audit", "search", "--principal", first.name)
+    assert by_principal.stdout == "" and second.subject in by_principal.stderr
     report = site.revoke("--person", f"{ISSUER.url} {first.subject}")
     assert [site.works(keys) for keys in credentials] == [False, True]
     assert any(second.subject in entry["What"] for entry in report["StillWorks"])

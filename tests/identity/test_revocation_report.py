@@ -5,6 +5,7 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from botocore.exceptions import ClientError
 from identity.people_site import ISSUER, Person, checked_commands, running_site
 from support import sessions
 from support.audit_trail import development_node, keystead
@@ -38,7 +39,7 @@ def test_a_name_as_the_subject_says_that_the_person_is_not_revoked(site):
     by_name = "--issuer", ISSUER.url, "--subject", dora.name
     printed = site.run("credentials", "revoke", *by_name, "--yes").stdout
     assert EFFECT not in printed and "is not revoked" in printed and site.works(session)
-    with pytest.raises(Exception, match="was revoked"):
+    with pytest.raises(ClientError, match="was revoked"):
         site.sign_in(Person(dora.name, None))
     report = site.revoke(*by_name)
     [command] = checked_commands(report)
@@ -57,6 +58,7 @@ def test_an_unknown_name_changes_nothing(site):
 
 def test_only_an_operator_is_told_of_the_second_account(site):
     dora = Person.new()
+    dora.subject += "\u200b\t'$(x)"
     here, there = site.sign_in(dora), site.sign_in(dora, account=OTHER_ACCOUNT)
     report = site.revoke("--person", dora.name)
     assert OTHER_ACCOUNT not in json.dumps(report) and "Another account" in json.dumps(report)
@@ -69,6 +71,35 @@ def test_only_an_operator_is_told_of_the_second_account(site):
     )
     assert site.node.done(*command, "--yes").rstrip().endswith(f"{EFFECT}.")
     assert not site.works(there)
+
+
+def test_a_revoked_person_does_not_return_through_another_account(site):
+    gus, application = Person.new(), new_user(site.node)
+    site.sign_in(gus)
+    outside = site.node.client("sts", credentials=site.sign_in(gus, account=OTHER_ACCOUNT))
+    trust = sessions.trust(f"arn:aws:iam::{OTHER_ACCOUNT}:root")
+    role = sessions.new_role(site.node, allow("*"), document=trust)
+    inside = sessions.keys_of(sessions.assume(outside, role))
+    made = make_key(site, inside, application)
+    assert ids(site.revoke("--person", gus.name)["Ended"]) == {made[0]}
+    assert not site.works(inside) and not site.works(made)
+    with pytest.raises(ClientError, match="has revoked the person"):
+        sessions.assume(outside, role)
+    site.run("credentials", "readmit", "--person", gus.name)
+    assert site.works(sessions.keys_of(sessions.assume(outside, role))) and not site.works(inside)
+
+
+def test_a_power_user_ends_a_session_that_he_has_started(site):
+    user = new_user(site.node)
+    power = "arn:aws:iam::aws:policy/PowerUserAccess"
+    iam_of(site.node).attach_user_policy(UserName=user.name, PolicyArn=power)
+    own, foreign = (
+        sessions.keys_of(holder.client("sts").get_session_token())
+        for holder in (user, new_user(site.node))
+    )
+    site.revoke(own[0], caller=user.access_key)
+    site.run("credentials", "revoke", foreign[0], "--yes", caller=user.access_key, status=3)
+    assert not site.works(own) and site.works(foreign)
 
 
 def test_chained_sessions_are_named_to_those_who_may_see_them(site):
@@ -115,6 +146,9 @@ def test_the_first_administrator_leaves_and_her_applications_survive(tmp_path):
         of_successor = make_key(site, leaver.access_key, successor)
         seen = make_key(site, leaver.access_key, application)
         replacement = make_key(site, of_successor, application)
+        site.sign_in(Person.new())
+        provider = f"arn:aws:iam::{ACCOUNT}:oidc-provider/{ISSUER.name}"
+        iam_of(site.node).delete_open_id_connect_provider(OpenIDConnectProviderArn=provider)
         iam_of(site.node).delete_access_key(AccessKeyId=root[0])
         assert site.works(replacement)
 
@@ -124,6 +158,10 @@ def test_the_first_administrator_leaves_and_her_applications_survive(tmp_path):
         for wrong in "AKIAIOSFODNN7EXAMPLE", root[0]:
             site.run(*command, "--spare", wrong, "--yes", caller=of_successor, status=3)
         assert site.works(leaver.access_key)
+
+        alone = "credentials", "revoke", leaver.access_key[0], "--plan", "--json", "--if-exists"
+        report = json.loads(site.run(*alone, "--spare", seen[0], caller=of_successor).stdout)
+        assert [seen[0] in words for words in checked_commands(report)] == [True]
 
         report = site.revoke("--user", leaver.name, "--spare", of_successor[0], caller=of_successor)
         assert ids(report["Ended"]) == {leaver.access_key[0], seen[0]}

@@ -130,7 +130,6 @@ def test_a_leaked_credential(node, text):
 
     node.run("keystead user create bob --admin --out bob.env")
     node.run("(. ./bob.env; keystead user create shop --admin --out shop.env)")
-    node.run("aws iam create-open-id-connect-provider --url https://sso.example")
     for block in text(LEAK, "A person who leaves"):
         node.run(block)
     node.run("(. ./shop.env; keystead key list)", status=3)

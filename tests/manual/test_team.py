@@ -17,6 +17,7 @@ pytestmark = pytest.mark.long
 SIGN_IN, SIGN_OUT = "Sign in on the command line", "Sign out on the command line"
 ENCRYPT = "aws kms encrypt --key-id alias/team --plaintext fileb:///etc/hosts"
 WHO_AM_I = "aws --profile work sts get-caller-identity --query Arn --output text"
+LEAK = "docs/recover/leaked-credential.md"
 RECORD = "/root/.aws/credentials.sign-ins/work.json"
 
 
@@ -178,13 +179,17 @@ def test_the_device_flow_gives_the_role_only_to_its_group(team, colleague, perso
         assert colleague.run(WHO_AM_I).endswith("/dev\n"), "the person cannot choose a name"
 
 
-def test_a_revoked_person_is_out_and_cannot_renew(team, browser, colleague):
+@pytest.mark.runs(TEAM, "Who has signed in")
+@pytest.mark.runs(LEAK, "A person who signs in")
+def test_a_revoked_person_is_out_and_cannot_renew(team, browser, colleague, text):
     log_in_with_browser(team, browser, colleague)
     dev = Visitor(browser, "dev")
     dev.sign_in()
     subject = json.loads(colleague.read(RECORD))["Renewal"]["Subject"]
-    person = f"--issuer {team.issuer} --subject {subject}"
-    team.site.on_laptop(f"keystead credentials revoke {person} --yes")
+    assert subject in team.site.on_laptop(*commands(TEAM, "Who has signed in"))
+    blocks = text(LEAK, "A person who signs in")
+    revoke, readmit = (block.replace("dora@shop.example", "dev") for block in blocks)
+    assert subject in team.site.on_laptop(revoke)
     dev.click("Command line")
     assert "Your session has ended" in dev.text
     dev.look("session-ended")
@@ -192,7 +197,7 @@ def test_a_revoked_person_is_out_and_cannot_renew(team, browser, colleague):
     assert "Your access was revoked" in dev.text
     forget_sessions(colleague)
     assert "Your access was revoked" in colleague.run(f"! {WHO_AM_I} 2>&1")
-    team.site.on_laptop(f"keystead credentials readmit {person}")
+    team.site.on_laptop(readmit)
     assert "this sign-in has ended" in colleague.run(f"! {WHO_AM_I} 2>&1")
     dev.click("Sign in again")
     assert "older than your revocation" in dev.text

@@ -15,6 +15,7 @@ from support.node import ACCOUNT, OTHER_ACCOUNT, eventually
 from support.people import iam_of, new_user
 from support.policies import allow, deny, policy, text_of
 from support.reviewing import review
+from support.sessions import keys_of
 
 CHANGE = address(ADMINISTRATORS, "change")
 UNSEEN_ADDRESS = "do not see the address of the console's visitor"
@@ -295,3 +296,22 @@ def test_only_the_named_account_gets_the_page_of_the_health(team, consoles):
         page = visitor.open(address(role, "cluster", account))
         assert page.status == 403 and words in page.text and "Members" not in page.text
     assert "None of your groups" in team.visitor(consoles, "everywhere").open("/sign-in").text
+
+
+def test_the_pages_name_the_verified_person_and_not_the_session(team, consoles):
+    name, alias = f"{uuid.uuid4().hex[:8]}@shop.example", team.new_key()
+    chief = team.visitor(consoles, ADMINISTRATORS, email=name, email_verified=True)
+    chief.sign_in()
+    intern = team.provider.person(KEY_USERS)
+    reply = team.node.client("sts").assume_role_with_web_identity(
+        RoleArn=f"arn:aws:iam::{ACCOUNT}:role/{KEY_USERS}",
+        RoleSessionName=name,
+        WebIdentityToken=team.provider.id_token(intern),
+    )
+    team.node.client("kms", credentials=keys_of(reply)).encrypt(KeyId=alias, Plaintext=b"x")
+    shown = f"without a verified name ({team.provider.url} {intern.subject})"
+    for page in f"audit?key={alias}&operation=Encrypt", f"key?id={alias}":
+        assert shown in chief.open(address(ADMINISTRATORS, page)).text
+    of_chief = chief.open(address(ADMINISTRATORS, f"audit?principal={name}")).text
+    assert f"{name} ({team.provider.url} {chief.person.subject})" in of_chief
+    assert intern.subject not in of_chief

@@ -5,7 +5,7 @@ use keystead_crypto::fips::Service;
 use keystead_types::{IpNetwork, Person};
 use serde::{Deserialize, Serialize};
 
-use crate::person::{SelectedPeople, is_never_a_person};
+use crate::person::{Directory, SelectedPeople, is_never_a_person};
 
 /// A record matches if it fits every field that is set.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -16,6 +16,9 @@ pub struct Filter {
     pub key: Option<String>,
     /// If it is the name of a known person, it finds that person, and no session that only has the name.
     pub principal: Option<String>,
+    /// Whether `principal` finds no person if a user or a role has that name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_one_principal: bool,
     /// The text of a `PersonChoice`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
@@ -82,15 +85,17 @@ impl Filter {
         texts.filter(|text| Person::is_valid_name(text))
     }
 
-    /// `people_named` returns the known people with a name.
-    ///
     /// # Errors
-    /// Several people have a name, or nobody has that of `person`.
-    pub fn select_people<I: IntoIterator<Item = Person>>(
-        &self,
-        people_named: impl Fn(&str) -> I,
-    ) -> Result<SelectedPeople, String> {
-        SelectedPeople::of(self.person.as_deref(), self.principal.as_deref(), people_named)
+    /// `person` selects nobody.
+    pub fn select_people(&self, directory: &impl Directory) -> Result<SelectedPeople, String> {
+        let mut selected = SelectedPeople::default();
+        if let Some(person) = &self.person {
+            selected.add_person(person, directory)?;
+        }
+        if let Some(principal) = &self.principal {
+            selected.add_principal(principal, self.is_one_principal, directory);
+        }
+        Ok(selected)
     }
 
     /// If `key` is an alias, it also stands for `alias_targets`: the ids of the keys that it names.

@@ -13,7 +13,7 @@ pub use messages::{
     FOURTH_VERSION, Followed, HandOverStep, HandedOver, ListedGap, NEEDS_THIRD_VERSION, Request,
     SEARCH_OPERATION, SECOND_VERSION, Search, Searched, Status, THIRD_VERSION, Wanted,
 };
-pub use person::SelectedPeople;
+pub use person::{Directory, SelectedPeople};
 pub use usage::{Counted, Usage};
 
 /// What stands before the operation in the header `x-amz-target` of CloudTrail's API.

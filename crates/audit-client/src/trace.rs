@@ -120,7 +120,11 @@ pub async fn trace(
             (trace.start, trace.is_of_principal) = (name.clone(), true);
             let filter = match start {
                 Start::Person(_) => Filter { person: Some(name.clone()), ..Filter::default() },
-                _ => Filter { principal: Some(name.clone()), ..Filter::default() },
+                _ => Filter {
+                    principal: Some(name.clone()),
+                    is_one_principal: true,
+                    ..Filter::default()
+                },
             };
             let calls = Search { filter, oldest_first: true, ..period.clone() };
             trace.add_earlier_sessions(trail, &calls).await?;

@@ -1,11 +1,14 @@
 //! Resolves the alias and the names of people in the filter of a search.
 
-use keystead_audit_api::{Filter, SelectedPeople};
+use keystead_audit_api::{Directory, Filter, SelectedPeople};
 use keystead_audit_store::{Field, Term};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::PersonRecord;
+use keystead_state::proto::{CredentialLink, PersonRecord};
 use keystead_state::{PEOPLE_VERSION, TRAILS_VERSION, View};
-use keystead_types::{AccountId, AliasArn, AliasName};
+use keystead_types::{AccountId, AliasArn, AliasName, Issuer, Person};
+
+/// One person has a record in each account, so this is far more than an error names.
+const MAX_NAMESAKES: usize = 10_000;
 
 /// A first request fetches the sign-ins that members have not reported, so that its name finds a new
 /// person too. If a member does not answer, the search itself says so.
@@ -29,7 +32,40 @@ pub(crate) async fn select_people(
     }
     let view = region.view();
     let account = filter.account.as_ref().and_then(|text| text.parse().ok());
-    filter.select_people(|name| view.people().named(account, name).map(PersonRecord::to_person))
+    filter.select_people(&SearchedAccounts { view: &view, account })
+}
+
+struct SearchedAccounts<'v> {
+    view: &'v View,
+    /// `None` stands for all accounts.
+    account: Option<AccountId>,
+}
+
+impl SearchedAccounts<'_> {
+    fn ids(&self) -> impl Iterator<Item = AccountId> {
+        let all = self.view.accounts().map(|account| account.id);
+        all.filter(|id| self.account.is_none_or(|searched| searched == *id))
+    }
+}
+
+impl Directory for SearchedAccounts<'_> {
+    fn people_named(&self, name: &str) -> Vec<Person> {
+        let named = self.view.people().named(self.account, name);
+        named.take(MAX_NAMESAKES).map(PersonRecord::to_person).collect()
+    }
+
+    fn has_user_or_role(&self, name: &str) -> bool {
+        self.ids().any(|account| {
+            name.parse().is_ok_and(|user| self.view.user_named(account, &user).is_some())
+                || name.parse().is_ok_and(|role| self.view.role_named(account, &role).is_some())
+        })
+    }
+
+    fn knows(&self, issuer: &Issuer, subject: &str) -> Option<bool> {
+        let link =
+            |account: AccountId| CredentialLink::person(account.number(), issuer.as_str(), subject);
+        Some(self.ids().any(|account| self.view.people().get(&link(account)).is_some()))
+    }
 }
 
 pub(crate) fn conditions(filter: &Filter, people: &SelectedPeople, view: &View) -> Vec<Vec<Term>> {

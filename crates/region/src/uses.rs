@@ -62,8 +62,10 @@ impl ResourceUse for IdentityUse {
             // A new person, name or role is reported without delay.
             let known = view.people().get(&sign_in.link()).filter(|known| {
                 let is_later = known.signed_in_ms >= self.used_at.0;
-                (is_later || known.name == sign_in.name)
-                    && sign_in.role_ids.iter().all(|id| known.role_ids.contains(id))
+                let has_name = sign_in.name.is_empty()
+                    || known.name == sign_in.name
+                    || (is_later && !known.name.is_empty());
+                has_name && sign_in.role_ids.iter().all(|id| known.role_ids.contains(id))
             });
             return Some(UnixMillis(known.map_or(0, |known| known.signed_in_ms)));
         }

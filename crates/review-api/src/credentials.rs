@@ -148,9 +148,10 @@ messages! {
         pub not_ended: Vec<NotEnded>,
         /// It includes those that the list cannot show, such as those of other accounts.
         pub not_ended_count: usize,
-        /// Sentences about what the lists cannot show.
+        /// Sentences about what the lists cannot show. For the clients of release 0.6.0, they repeat each
+        /// checked entry of `still_works`.
         pub notes: Vec<String>,
-        /// `None` from a node of release 0.6.0, which does not check this.
+        /// `None` if the cluster cannot tell: a node of release 0.6.0, or a person before cluster version 14.
         pub is_target_found: Option<bool>,
         /// The account in which the revocation holds; `None` if it holds in all.
         pub account: Option<String>,
@@ -159,6 +160,8 @@ messages! {
         pub spared: Vec<Spared>,
         pub still_works: Vec<StillWorks>,
         pub leaves_no_administrator: bool,
+        /// For a person: whether that person was revoked already.
+        pub was_revoked: Option<bool>,
     }
 
     pub struct Spared {
@@ -172,6 +175,8 @@ messages! {
         pub what: String,
         /// Otherwise the node could not check whether there is such access.
         pub is_checked: bool,
+        /// Whether this is access of the target itself, so that the revocation is not complete.
+        pub is_of_target: bool,
         /// A line for a shell that ends or finds this access.
         pub command: Option<String>,
         /// The Region in which to run that line, if it is another one.

@@ -16,6 +16,7 @@ mod oidc;
 mod person;
 mod principal;
 mod service;
+pub mod shell;
 mod short_text;
 pub mod tang;
 mod time;

@@ -71,7 +71,7 @@ fn is_plain(character: char) -> bool {
 impl fmt::Display for Person {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { issuer, subject, name } = self;
-        let name = if name.is_empty() { "no verified name" } else { name };
+        let name = if name.is_empty() { "without a verified name" } else { name };
         if subject.chars().all(is_plain) {
             write!(formatter, "{name} ({issuer} {subject})")
         } else {
@@ -123,9 +123,9 @@ mod tests {
         assert_eq!(person("7", "ada").to_string(), "ada (https://sso.example 7)");
         assert_eq!(
             person("1) ada (\u{202e}", "").to_string(),
-            r#"no verified name (https://sso.example "1) ada (\u{202e}")"#
+            r#"without a verified name (https://sso.example "1) ada (\u{202e}")"#
         );
-        for name in ["", "no verified name", "\u{430}da", "ada(", "a\n", &"a".repeat(129)] {
+        for name in ["", "without a verified name", "\u{430}da", "ada(", "a\n", &"a".repeat(129)] {
             assert!(!Person::is_valid_name(name), "{name}");
         }
     }

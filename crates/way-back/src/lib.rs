@@ -20,7 +20,6 @@ mod rights;
 mod setting;
 mod undo;
 
-pub use command::quote;
 pub use present::PresentState;
 pub use replay::{Findings, investigate};
 pub use undo::{Check, Step};

@@ -53,13 +53,21 @@ impl Session {
         let mut parents = self.origin.parents.iter();
         view.is_credential_revoked(Some(self.account), &self.access_key_id().into())
             || parents.any(|(account, id)| view.are_descendants_revoked(*account, id.as_str()))
-            || self.person_valid_after(view).is_none_or(|time| self.replicated_issue_time < time)
+            || self
+                .person_valid_after(view, self.account)
+                .is_none_or(|time| self.replicated_issue_time < time)
     }
 
-    /// Returns the time from which the sessions of this session's person are valid, or `None` while
-    /// the person is revoked.
-    pub fn person_valid_after(&self, view: &View) -> Option<UnixMillis> {
+    /// Returns the time from which the sessions of this session's person are valid in an account, or
+    /// `None` while that account or the account of the sign-in has revoked the person.
+    pub fn person_valid_after(&self, view: &View, account: AccountId) -> Option<UnixMillis> {
         let Some(provider) = &self.oidc_provider else { return Some(UnixMillis(0)) };
-        view.person_valid_after(provider.arn.account, &provider.arn.issuer, &self.subject)
+        let valid_after =
+            |account| view.person_valid_after(account, &provider.arn.issuer, &self.subject);
+        let at_sign_in = valid_after(provider.arn.account)?;
+        if account == provider.arn.account {
+            return Some(at_sign_in);
+        }
+        Some(at_sign_in.max(valid_after(account)?))
     }
 }

@@ -4,15 +4,21 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Error, Result};
-use keystead_audit_api::{Filter, SelectedPeople};
+use keystead_audit_api::{Directory, Filter, SelectedPeople};
 use keystead_audit_store::{Field, Page, Query, Record, Term};
-use keystead_types::Person;
+use keystead_types::{Issuer, Person};
 
 const PAGE_RECORDS: usize = 1000;
 
-/// Keeps the people of each account and name, so that the files are read once for all pages.
+/// Keeps what the files say about each name, so that they are read once for all pages of a command.
 #[derive(Default)]
-pub struct PeopleInFiles(BTreeMap<(Option<String>, String), BTreeSet<Person>>);
+pub struct PeopleInFiles(BTreeMap<String, Name>);
+
+#[derive(Default)]
+struct Name {
+    people: BTreeSet<Person>,
+    is_of_user_or_role: bool,
+}
 
 impl PeopleInFiles {
     /// `search` returns one page of the files.
@@ -21,37 +27,52 @@ impl PeopleInFiles {
         filter: &Filter,
         search: impl Fn(&Query) -> Result<Page>,
     ) -> Result<SelectedPeople> {
-        let key = |name: &str| (filter.account.clone(), name.to_owned());
         for name in filter.possible_names() {
-            if let Entry::Vacant(unknown) = self.0.entry(key(name)) {
-                unknown.insert(people_named(name, filter, &search)?);
+            if let Entry::Vacant(unknown) = self.0.entry(name.to_owned()) {
+                unknown.insert(look_up(name, filter, &search)?);
             }
         }
-        let known = |name: &str| self.0.get(&key(name)).cloned().unwrap_or_default();
-        filter.select_people(known).map_err(Error::msg)
+        filter.select_people(self).map_err(Error::msg)
+    }
+}
+
+impl Directory for PeopleInFiles {
+    fn people_named(&self, name: &str) -> Vec<Person> {
+        self.0.get(name).into_iter().flat_map(|known| known.people.clone()).collect()
+    }
+
+    fn has_user_or_role(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|known| known.is_of_user_or_role)
+    }
+
+    fn knows(&self, _: &Issuer, _: &str) -> Option<bool> {
+        None
     }
 }
 
 /// Only a successful call counts, because anybody with an account at the provider can cause a denial.
-fn people_named(
-    name: &str,
-    filter: &Filter,
-    search: impl Fn(&Query) -> Result<Page>,
-) -> Result<BTreeSet<Person>> {
-    let mut conditions = vec![
-        vec![Term(Field::PersonName, name.to_ascii_lowercase())],
-        vec![Term(Field::Result, "Success".to_owned())],
-    ];
-    conditions.extend(filter.account.clone().map(|account| vec![Term(Field::Account, account)]));
-    let mut query = Query { conditions, limit: PAGE_RECORDS, ..Query::default() };
-    let mut people = BTreeSet::new();
+fn look_up(name: &str, filter: &Filter, search: impl Fn(&Query) -> Result<Page>) -> Result<Name> {
+    let query_for = |field, value: String| {
+        let mut conditions =
+            vec![vec![Term(field, value)], vec![Term(Field::Result, "Success".to_owned())]];
+        conditions
+            .extend(filter.account.clone().map(|account| vec![Term(Field::Account, account)]));
+        Query { conditions, limit: PAGE_RECORDS, ..Query::default() }
+    };
+    let mut found = Name::default();
+    let mut query = query_for(Field::PersonName, name.to_ascii_lowercase());
     loop {
         let page = search(&query)?;
-        let records = page.records.iter().filter_map(|found| Record::parse(found.line.as_bytes()));
-        people.extend(records.filter_map(|record| record.person()));
+        let records = page.records.iter().filter_map(|one| Record::parse(one.line.as_bytes()));
+        found.people.extend(records.filter_map(|record| record.person()));
         query.after = page.next;
         if query.after.is_none() {
-            return Ok(people);
+            break;
         }
     }
+    if !found.people.is_empty() {
+        let calls = search(&query_for(Field::AssignedName, name.to_owned()))?;
+        found.is_of_user_or_role = !calls.records.is_empty();
+    }
+    Ok(found)
 }

@@ -40,21 +40,14 @@ pub struct UsageArguments {
     time: TimeArguments,
 }
 
-/// Whom one row is about.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct User {
-    principal: String,
-    account: String,
-    via: String,
-    person: Option<Person>,
-}
-
 #[derive(Default)]
 struct Usage {
     /// The successful calls of each operation.
     operations: BTreeMap<String, u64>,
     failed: u64,
     last_used: u64,
+    /// The successful calls of each person behind this principal. Anybody can choose a session's name.
+    people: BTreeMap<Person, u64>,
 }
 
 pub async fn run(
@@ -144,15 +137,17 @@ async fn version_rows(client: Client, key: &str, found: &KeyUsage) -> Vec<Value>
 /// Returns what a person should know before a deletion: the latest callers, and the gaps.
 pub async fn notes_before_deletion(client: &Client, key: &str) -> Result<Vec<String>> {
     let found = key_usage(&mut Source::Account(client.clone()), &UsageQuery::quick(key)).await?;
-    let mut notes = Vec::from_iter(by_caller(&found).into_iter().filter_map(|(user, usage)| {
-        let (uses, last) = (usage.operations.values().sum::<u64>(), time(usage.last_used)?);
-        Some(format!(
-            "  {}{}: {uses} {}, the last at {last}",
-            cell(&user.principal),
-            user.person.map(|one| format!(", as {}", person_cell(&one))).unwrap_or_default(),
-            if uses == 1 { "use" } else { "uses" }
-        ))
-    }));
+    let mut notes =
+        Vec::from_iter(by_caller(&found).into_iter().filter_map(|([principal, ..], usage)| {
+            let (uses, last) = (usage.operations.values().sum::<u64>(), time(usage.last_used)?);
+            let people = usage.people.keys().map(|person| format!("; {}", person_cell(person)));
+            let people = String::from_iter(people.take(CALLERS_BEFORE_DELETION));
+            Some(format!(
+                "  {}: {uses} {}, the last at {last}{people}",
+                cell(&principal),
+                if uses == 1 { "use" } else { "uses" }
+            ))
+        }));
     if notes.len() > CALLERS_BEFORE_DELETION {
         let more = notes.drain(CALLERS_BEFORE_DELETION..).count();
         notes.push(format!("  and {more} more; `keystead key usage` lists them"));
@@ -162,12 +157,16 @@ pub async fn notes_before_deletion(client: &Client, key: &str) -> Result<Vec<Str
     Ok(notes)
 }
 
-/// Sums the counts by user. The latest one comes first.
-fn by_caller(found: &KeyUsage) -> Vec<(User, Usage)> {
+/// Sums the counts by principal, account and service. The latest caller comes first.
+fn by_caller(found: &KeyUsage) -> Vec<([String; 3], Usage)> {
     let mut callers: BTreeMap<_, Usage> = BTreeMap::new();
     for (caller, count) in &found.usage.callers {
         let Caller { principal, account, via, person, .. } = caller.clone();
-        let usage = callers.entry(User { principal, account, via, person }).or_default();
+        let usage = callers.entry([principal, account, via]).or_default();
+        if let Some(person) = person {
+            let uses = if caller.error.is_empty() { count.calls } else { 0 };
+            *usage.people.entry(person).or_default() += uses;
+        }
         if caller.error.is_empty() {
             *usage.operations.entry(caller.operation.clone()).or_default() += count.calls;
             usage.last_used = usage.last_used.max(count.last);
@@ -202,7 +201,7 @@ async fn require_known(source: &mut Source, key: &str) -> Result<()> {
     Ok(())
 }
 
-fn row(User { principal, account, via, person }: &User, usage: &Usage, json: bool) -> Value {
+fn row([principal, account, via]: &[String; 3], usage: &Usage, json: bool) -> Value {
     let counts = usage.operations.iter().map(|(name, count)| format!("{name} {count}"));
     let mut row = json!({
         "Principal": if json { principal.clone() } else { cell(principal) },
@@ -213,8 +212,17 @@ fn row(User { principal, account, via, person }: &User, usage: &Usage, json: boo
         "LastUsed": time(usage.last_used),
         "Operations": if json { json!(usage.operations) } else { counts.collect() },
     });
-    if person.is_some() {
-        row[PERSON_COLUMN] = person_value(person.as_ref(), json);
+    if json && !usage.people.is_empty() {
+        let people = usage.people.iter().map(|(person, uses)| {
+            let mut object = person_value(Some(person), true);
+            object["Uses"] = json!(uses);
+            object
+        });
+        row["People"] = people.collect();
+    } else if !usage.people.is_empty() {
+        let people =
+            usage.people.iter().map(|(person, uses)| format!("{} {uses}", person_cell(person)));
+        row[PERSON_COLUMN] = people.collect();
     }
     row
 }

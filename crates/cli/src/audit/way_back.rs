@@ -11,8 +11,9 @@ use keystead_cluster_client::{Backend, IamLists};
 use keystead_install::prepared::operator_profile;
 use keystead_review_api::{FoundKey, GetKeyDetails, KeyDetails, Operation};
 use keystead_terminal::output::{escape_controls, print_line};
+use keystead_types::shell::quote;
 use keystead_types::{CredentialId, UnixMillis};
-use keystead_way_back::{Check, Findings, PresentState, Step, quote};
+use keystead_way_back::{Check, Findings, PresentState, Step};
 use serde_json::{Value, json};
 
 use super::source::Source;

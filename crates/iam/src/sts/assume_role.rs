@@ -9,7 +9,7 @@ use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::resource::{self, ResolvedTarget, Resource};
 use keystead_access::role_session::*;
 use keystead_access::sessions::{Session, SessionTag};
-use keystead_api::query::{Fault, messages};
+use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_api::{messages as errors, sts};
 use keystead_audit::{Event, Parameters};
 use keystead_policy::{Action, action};
@@ -169,7 +169,13 @@ impl AssumeRoleCall<'_> {
         let (holder, principal) = holder_and_principal(role, self.tested.session_name)?;
         let seconds = self.session_seconds(role)?;
         let from = self.call.caller.session.as_deref();
-        let of_person = from.and_then(|session| session.person_valid_after(&self.call.view));
+        let of_person = from.map(|session| {
+            session.person_valid_after(&self.call.view, role.account).ok_or_else(|| {
+                let text = "The account of this role has revoked the person of this session.";
+                Fault::new(FaultCode::AccessDenied, text)
+            })
+        });
+        let of_person = of_person.transpose()?;
         let valid_after = role.sessions_valid_after.max(of_person.unwrap_or_default());
         let beginning = SessionBuilder { account: role.account, ..begin_session(self.call) };
         let session = Session {

@@ -6,9 +6,9 @@ use keystead_access::authorise::Authoriser;
 use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_access::resource::Resource;
 use keystead_access::role_session::holder_and_principal;
-use keystead_policy::{Action, action};
+use keystead_policy::{Action, NamedPrincipal, action};
 use keystead_state::proto::CredentialLink;
-use keystead_state::{Credential, CredentialStatus};
+use keystead_state::{Credential, CredentialStatus, Role};
 use keystead_types::{AccountId, CredentialKind, Principal};
 
 use super::Call;
@@ -66,11 +66,26 @@ impl Call<'_> {
         revoked_person: Option<&CredentialLink>,
     ) -> bool {
         self.view.roles_of(account, None).any(|role| {
+            let may_sign_in = |link: &CredentialLink| {
+                Some(link) != revoked_person
+                    && !self.view.is_person_link_revoked(link)
+                    && self.trusts_provider_of(role, link)
+            };
             let mut people =
                 self.view.people().with_role(role.id.to_string()).map(|one| one.link());
-            people.any(|link| {
-                Some(&link) != revoked_person && !self.view.is_person_link_revoked(&link)
-            }) && self.is_administrator(account, &role.id.to_string())
+            people.any(|link| may_sign_in(&link))
+                && self.is_administrator(account, &role.id.to_string())
+        })
+    }
+
+    /// The conditions of the trust are not tested, because they need the claims of a token.
+    fn trusts_provider_of(&self, role: &Role, person: &CredentialLink) -> bool {
+        let issuer = person.issuer_and_subject().and_then(|(issuer, _)| issuer.parse().ok());
+        let provider =
+            issuer.and_then(|issuer| self.view.oidc_provider_by_issuer(role.account, &issuer));
+        provider.is_some_and(|provider| {
+            let trusted = NamedPrincipal::Federated(provider.arn().to_string());
+            role.trust_policy.document.principals().any(|named| *named == trusted)
         })
     }
 

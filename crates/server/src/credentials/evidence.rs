@@ -31,6 +31,8 @@ pub struct Evidence {
 pub(super) struct SessionRecords {
     /// Who has started the session, if the trail has that call.
     pub starter: Option<String>,
+    /// The access key id with which that caller has signed.
+    pub starter_id: Option<String>,
     /// The ids of the latest sessions that it has started.
     pub chained: Vec<String>,
     /// Whether the search has covered the whole lifetime of a session.
@@ -38,19 +40,19 @@ pub(super) struct SessionRecords {
 }
 
 impl ServedRegion {
-    /// The caller must be authenticated. The trail is searched only if `may_revoke_sessions`.
+    /// The caller must be authenticated. The trail is searched only if `may_search`.
     pub async fn gather_evidence(
         &self,
         request: &Request,
         account: Option<AccountId>,
-        may_revoke_sessions: bool,
+        may_search: bool,
     ) -> Evidence {
         let mut evidence = Evidence::default();
         if request.needs_other_members() {
             evidence.gaps = self.server.learn_identities().await;
         }
         let has_trail = self.audit.store().is_some();
-        if let Some(id) = request.session_id().filter(|_| may_revoke_sessions && has_trail) {
+        if let Some(id) = request.session_id().filter(|_| may_search && has_trail) {
             let found = tokio::time::timeout(SEARCH_TIMEOUT, self.find_session(id, account)).await;
             evidence.session = found.ok().flatten().unwrap_or_default();
         }
@@ -81,9 +83,12 @@ impl ServedRegion {
         }));
         chained_ids.sort();
         chained_ids.dedup();
-        let starter = records(&own).next().map(|record| caller_of(&record));
+        let start = records(&own).next();
+        let signer =
+            start.as_ref().and_then(|record| record["userIdentity"]["accessKeyId"].as_str());
         Some(SessionRecords {
-            starter,
+            starter: start.as_ref().map(caller_of),
+            starter_id: signer.map(str::to_owned),
             chained: chained_ids,
             is_complete: is_whole(&own) && is_whole(&chained),
         })

@@ -6,6 +6,7 @@ use keystead_policy::action;
 use keystead_review_api::credentials::StillWorks;
 use keystead_state::proto::{self, CredentialLink, PersonRecord};
 use keystead_state::{Credential, CredentialStatus};
+use keystead_types::shell::quote;
 use keystead_types::{AccountId, CredentialKind, UserId, lower_hex};
 
 use super::Call;
@@ -17,18 +18,23 @@ use super::request::CredentialTarget;
 const MAX_NAMED: usize = 10;
 const REVOKE: &str = "keystead credentials revoke";
 
-fn checked(what: String, command: Option<String>) -> StillWorks {
-    StillWorks { what, is_checked: true, command, region: None }
+/// Describes access that the target itself keeps.
+fn of_target(what: String, command: Option<String>) -> StillWorks {
+    StillWorks { is_of_target: true, command, ..checked(what) }
+}
+
+fn checked(what: String) -> StillWorks {
+    StillWorks { what, is_checked: true, ..StillWorks::default() }
 }
 
 fn unchecked(what: impl Into<String>, command: Option<String>) -> StillWorks {
-    StillWorks { what: what.into(), is_checked: false, command, region: None }
+    StillWorks { what: what.into(), command, ..StillWorks::default() }
 }
 
-/// Writes an option for a shell. No shell can pass a zero byte.
+/// Writes an option for a shell, if a shell can pass its value.
 fn option(name: &str, value: &str) -> Option<String> {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
-    Some(format!("--{name}{separator}{}", shlex::try_quote(value).ok()?))
+    Some(format!("--{name}{separator}{}", quote(value)?))
 }
 
 fn person_options(issuer_url: &str, subject: &str) -> Option<String> {
@@ -63,16 +69,13 @@ impl Call<'_> {
                 entries.extend(self.holder_of_credential(target, planned));
                 entries.extend(self.certificate_in_other_accounts(target));
             }
-            Selected::User(name) if is_found => entries.push(checked(
-                format!(
-                    "The policies of user {name} stay, so a new access key or certificate would work. \
+            Selected::User(name) if is_found => entries.push(checked(format!(
+                "The policies of user {name} stay, so a new access key or certificate would work. \
                      `keystead user delete` removes the user."
-                ),
-                None,
-            )),
+            ))),
             Selected::User(_) => {}
             Selected::Person(person) => {
-                entries.extend(self.people_named_like_subject(person, is_found));
+                entries.extend(self.people_named_like_subject(person, planned, is_found));
                 entries.extend(self.namesakes(person));
                 entries.extend(self.person_in_other_accounts(person, planned));
             }
@@ -126,8 +129,8 @@ impl Call<'_> {
             return Vec::new();
         }
         let id = &target.id;
-        let command =
-            format!("{REVOKE} {id} --with-descendants{}", self.account_option(self.account));
+        let options = spare_options(planned) + &self.account_option(self.account);
+        let command = format!("{REVOKE} {id} --with-descendants{options}");
         let whole = proto::RevokeCredentials {
             with_descendants: true,
             spared: Vec::new(),
@@ -139,7 +142,7 @@ impl Call<'_> {
         let mut entries = Vec::new();
         if left > 0 {
             let what = format!("Stored credentials that it has made, and that stay: {left}.");
-            entries.push(checked(what, Some(command.clone())));
+            entries.push(of_target(what, Some(command.clone())));
         }
         let records = &planned.evidence.session;
         // The sessions of an access key or a certificate end with it.
@@ -152,7 +155,7 @@ impl Call<'_> {
                 false => String::new(),
             };
             let what = format!("The sessions that it has started work until they expire{ids}.");
-            entries.push(checked(what, Some(command)));
+            entries.push(of_target(what, Some(command)));
         } else if !records.is_complete {
             let what = "If it has started further sessions, those work until they expire.";
             entries.push(unchecked(what, Some(command)));
@@ -192,7 +195,7 @@ impl Call<'_> {
         let ids = first_names(others.filter(stays).map(|credential| credential.id.to_string()));
         let what =
             format!("User {} keeps the access that its policies give, with {ids}.", user.name);
-        (!ids.is_empty()).then(|| checked(what, None))
+        (!ids.is_empty()).then(|| checked(what))
     }
 
     fn certificate_in_other_accounts(&self, target: &CredentialTarget) -> Option<StillWorks> {
@@ -208,6 +211,7 @@ impl Call<'_> {
     fn people_named_like_subject(
         &self,
         person: &SelectedPerson,
+        planned: &Planned<'_>,
         is_found: bool,
     ) -> Vec<StillWorks> {
         let named = self.unrevoked_people_named(&person.subject, person);
@@ -215,14 +219,15 @@ impl Call<'_> {
         let is_meant = !is_found && named.len() == 1;
         let entries = named.iter().map(|record| {
             let other = record.to_person();
-            let account = self.account_option(Some(person.account));
+            let rest = spare_options(planned) + &self.account_option(Some(person.account));
             let options = person_options(&other.issuer, &other.subject).filter(|_| is_meant);
             let what = format!(
                 "{} is the name of the person {other}, who is not revoked. To revoke that person, \
                  give --person, or the subject in these brackets.",
                 person.subject
             );
-            checked(what, options.map(|options| format!("{REVOKE} {options}{account}")))
+            let command = options.map(|options| format!("{REVOKE} {options}{rest}"));
+            StillWorks { command, ..checked(what) }
         });
         entries.collect()
     }
@@ -233,7 +238,7 @@ impl Call<'_> {
         let others = self.unrevoked_people_named(name, person);
         let others = first_names(others.iter().map(|record| record.to_person().to_string()));
         let what = format!("Others with the same name are not revoked: {others}.");
-        (!others.is_empty()).then(|| checked(what, None))
+        (!others.is_empty()).then(|| checked(what))
     }
 
     fn unrevoked_people_named(&self, name: &str, target: &SelectedPerson) -> Vec<&PersonRecord> {
@@ -270,7 +275,7 @@ impl Call<'_> {
                 let what = format!(
                     "The person has signed in to account {account}, and is not revoked there."
                 );
-                return checked(what, command);
+                return of_target(what, command);
             }
             let what = format!(
                 "Account {account} trusts this provider too, and has not revoked the subject."
@@ -278,7 +283,7 @@ impl Call<'_> {
             // Without a known person, there is no reason to repeat a subject that may be misspelt.
             let is_known =
                 self.view.people().get(&person.link()).is_some() || !planned.plan.ended.is_empty();
-            StillWorks { is_checked: is_known, ..checked(what, command) }
+            if is_known { of_target(what, command) } else { unchecked(what, command) }
         });
         entries.collect()
     }
@@ -307,6 +312,7 @@ impl Call<'_> {
                 what: format!("Region {} has its own credentials and revocations.", peer.region),
                 is_checked: false,
                 command: Some(format!("{REVOKE} {words}{account}")),
+                is_of_target: false,
                 region: Some(peer.region.to_string()),
             }));
         }

@@ -21,11 +21,15 @@ impl Call<'_> {
         let mut output = self.describe_plan(planned);
         let is_found = match &planned.target {
             Selected::Credential(target) => self.find_credential(target, planned, &mut output)?,
-            Selected::User(name) => self.find_user(name, &mut output),
+            Selected::User(name) => self.find_user(name, planned, &mut output),
             Selected::Person(person) => self.find_person(person, planned, &mut output)?,
         };
-        output.is_target_found = Some(is_found);
+        let cannot_know_people =
+            output.person.is_some() && self.view.cluster_version() < PEOPLE_VERSION;
+        output.is_target_found = (is_found || !cannot_know_people).then_some(is_found);
         output.still_works = self.remaining_access(planned, is_found);
+        let checked = output.still_works.iter().filter(|entry| entry.is_checked);
+        output.notes.extend(checked.map(|entry| entry.what.clone()));
         output.leaves_no_administrator = self.leaves_no_administrator(planned);
         Ok(output)
     }
@@ -177,13 +181,24 @@ impl Call<'_> {
         self.account_of_session(&target.id)
     }
 
-    fn find_user(&self, name: &UserName, output: &mut api::Revocation) -> bool {
+    fn find_user(
+        &self,
+        name: &UserName,
+        planned: &Planned<'_>,
+        output: &mut api::Revocation,
+    ) -> bool {
         let is_id_of_no_user = name.as_str().parse::<UserId>().is_ok_and(|id| {
             self.view.user(&id).is_none_or(|user| Some(user.account) != self.account)
         });
+        let user = self.account.and_then(|account| self.view.user_named(account, name));
+        let user_id = user.map_or(name.to_string(), |user| user.id.to_string());
+        let keeps_own_key = planned.plan.kept.iter().any(|credential| credential.owner == user_id);
         output.notes.push(String::from(if is_id_of_no_user {
             "No user has this id now, so check its spelling. Certificates that the cluster has not \
              seen would work for a new user of the former name."
+        } else if keeps_own_key {
+            "The user's tokens and sessions end, also those of a spared access key, and all certificates \
+             for this name that have begun by now. The sessions of roles that a spared key has assumed stay."
         } else {
             "All sessions of the user end, and all certificates for this name that have begun by now."
         }));
@@ -203,6 +218,7 @@ impl Call<'_> {
             return Err(not_found(format!("There is no identity provider {provider}.")));
         }
         output.person = self.describe_person(&person.link());
+        output.was_revoked = Some(self.view.is_person_link_revoked(&person.link()));
         let subject = &person.subject;
         output.notes.push(if is_found {
             format!(
@@ -219,8 +235,9 @@ impl Call<'_> {
             )
         } else {
             format!(
-                "The subject {subject:?} of {provider} matches no known person. If somebody has it, \
-                 that person is refused until `keystead credentials readmit`."
+                "The subject {subject:?} of {provider} matches no known person, and the cluster \
+                 knows only the sign-ins since cluster version {PEOPLE_VERSION}. Whoever has this \
+                 subject is refused until `keystead credentials readmit`."
             )
         });
         Ok(is_found)
@@ -246,5 +263,6 @@ pub(super) fn recorded(output: &api::Revocation) -> Parameters {
         .text_list("ended", &first(&ended))
         .text_list("notEnded", &first(&not_ended))
         .flag("isTargetFound", output.is_target_found.filter(|is_found| !is_found))
+        .flag("wasRevoked", output.was_revoked)
         .flag("isTruncated", Some(longest > MAX_RECORDED))
 }

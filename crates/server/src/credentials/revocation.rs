@@ -26,7 +26,7 @@ impl Call<'_> {
         evidence: &Evidence,
     ) -> Result<Answer, Error> {
         let target = self.select_target(&revocation.target)?;
-        let mut command = self.authorised_command(&target)?;
+        let mut command = self.authorised_command(&target, evidence)?;
         self.check_version(revocation)?;
         // A key that still works in another account must not pass for one that has ended.
         if let Selected::Credential(CredentialTarget { id, .. }) = target
@@ -99,6 +99,7 @@ impl Call<'_> {
     fn authorised_command(
         &mut self,
         target: &Selected<'_>,
+        evidence: &Evidence,
     ) -> Result<proto::RevokeCredentials, Error> {
         let mut command = proto::RevokeCredentials {
             account: self.account.map(|account| account.number()),
@@ -110,7 +111,7 @@ impl Call<'_> {
             Selected::User(name) => revoke_credentials::Target::User(name.to_string()),
             Selected::Person(person) => revoke_credentials::Target::Person(person.to_proto()),
             Selected::Credential(credential) => {
-                command.public_key_sha256 = self.authorise_credential(credential)?;
+                command.public_key_sha256 = self.authorise_credential(credential, evidence)?;
                 command.with_descendants = credential.with_descendants;
                 command.with_sessions = credential.with_sessions;
                 revoke_credentials::Target::CredentialId(credential.id.to_string())
@@ -120,10 +121,19 @@ impl Call<'_> {
     }
 
     /// Returns the hash of the public key that ends with the credential, or nothing.
-    fn authorise_credential(&mut self, target: &CredentialTarget) -> Result<Vec<u8>, Error> {
+    fn authorise_credential(
+        &mut self,
+        target: &CredentialTarget,
+        evidence: &Evidence,
+    ) -> Result<Vec<u8>, Error> {
         let is_by_operator = self.rights.is_none();
         let stored = self.view.find_credentials(self.account, &target.id);
-        self.require_to_end(&target.id, &stored)?;
+        let starter_id = evidence.session.starter_id.as_deref();
+        let has_started_it =
+            self.own_id.as_ref().is_some_and(|own| Some(own.as_str()) == starter_id);
+        if !has_started_it {
+            self.require_to_end(&target.id, &stored)?;
+        }
         let certificate = self.view.certificate(target.id.as_str());
         let is_of_operator = certificate.is_some_and(|record| record.account.is_none());
         if is_of_operator && !is_by_operator && stored.is_empty() {

@@ -13,6 +13,7 @@ use keystead_access::pipeline;
 use keystead_access::planned_request::{Plan, PlannedRequest};
 use keystead_access::resource::Resource;
 use keystead_api::{Error, Wire, messages};
+use keystead_policy::action;
 use keystead_region::throttle::Class;
 use keystead_review_api::credentials::{self as api, EVENT_SOURCE};
 use keystead_state::proto::command::Operation;
@@ -119,9 +120,13 @@ impl ServedRegion {
         };
         // A session that ends itself needs no search to be found.
         let is_own_session = request.session_id() == caller.credential_id().as_ref();
-        let may_search = !is_own_session
-            && Authoriser::new(&caller.principal, inputs)
-                .allows(&Resource::whole_account(REVOKE, account));
+        let may_search = !is_own_session && {
+            let authoriser = Authoriser::new(&caller.principal, inputs);
+            let actions = [REVOKE, action!("cloudtrail:LookupEvents")];
+            actions
+                .into_iter()
+                .any(|action| authoriser.allows(&Resource::whole_account(action, account)))
+        };
         Ok(self.gather_evidence(request, Some(account), may_search).await)
     }
 }

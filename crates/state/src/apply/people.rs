@@ -7,7 +7,8 @@ use crate::limits::{PEOPLE_PER_PROVIDER, ROLES_PER_PERSON};
 use crate::proto::PersonRecord;
 use crate::transition::Transition;
 
-/// Nodes report in any order, so only a later sign-in changes the name.
+/// Nodes report in any order, so only a later sign-in changes the name. A token without a name changes
+/// none, or a person could escape `--person` by asking the provider for fewer claims.
 pub(super) fn record_sign_in(next: &mut Transition<'_>, sign_in: &PersonRecord, time: UnixMillis) {
     let account = AccountId::from_number(sign_in.account);
     let is_valid = account.is_some_and(|account| next.view.account(account).is_some())
@@ -21,10 +22,10 @@ pub(super) fn record_sign_in(next: &mut Transition<'_>, sign_in: &PersonRecord, 
         Some(known) => known.clone(),
         None => PersonRecord { role_ids: Vec::new(), signed_in_ms: 0, ..sign_in.clone() },
     };
-    if record.signed_in_ms <= time.0 {
-        record.signed_in_ms = time.0;
+    if record.name.is_empty() || (record.signed_in_ms <= time.0 && !sign_in.name.is_empty()) {
         record.name.clone_from(&sign_in.name);
     }
+    record.signed_in_ms = record.signed_in_ms.max(time.0);
     if let Some(role_id) = sign_in.role_ids.first() {
         record.role_ids.retain(|other| other != role_id);
         record.role_ids.push(role_id.clone());

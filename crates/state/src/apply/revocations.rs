@@ -30,10 +30,22 @@ pub(super) fn check(view: &View, command: &Command, operation: &Operation) -> Re
             return Err(Refusal::Stale);
         }
     }
+    if view.cluster_version() >= SPARING_VERSION && is_person_revoked_in_own_account(view, command)
+    {
+        return Err(Refusal::Stale);
+    }
     match operation.made_credential() {
         Some(made) if view.is_barred(&made) => Err(Reason::CredentialRevoked.into()),
         _ => Ok(()),
     }
+}
+
+/// A person's link has the account of the sign-in, but a chain of sessions may have led to another.
+fn is_person_revoked_in_own_account(view: &View, command: &Command) -> bool {
+    let [person, .., session] = &command.author_links[..] else { return false };
+    let subject = (LinkKind::Person, session.account, person.name.as_str());
+    person.kind() == LinkKind::Person
+        && view.any_revocation(subject, |record| record.index > command.authorised_at)
 }
 
 pub(super) fn revoke(

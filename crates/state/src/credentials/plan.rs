@@ -83,6 +83,8 @@ impl View {
         let is_target = |link: &CredentialLink| {
             Some(link.name.as_str()) == target_id
                 || plan.subjects.contains(link)
+                || (link.kind() == LinkKind::Person
+                    && plan.subjects.iter().any(|subject| subject.name == link.name))
                 || self.is_key_of_revoked_user(plan, link)
         };
         if is_target(&own) {
@@ -299,7 +301,14 @@ impl<'a> Search<'a> {
             LinkKind::UserName | LinkKind::Person => {}
         }
         found.retain(|credential| link.holds_in(credential.account.map(AccountId::number)));
-        for descendant in view.registry.descendants_of(link) {
+        let mut descendants = view.registry.descendants_of(link);
+        if link.kind() == LinkKind::Person && follows_sessions {
+            // The person may have come into this account after a sign-in to another one.
+            let in_any_account = CredentialLink { account: None, ..link.clone() };
+            let others = view.registry.descendants_of(&in_any_account).into_iter();
+            descendants.extend(others.filter(|descendant| descendant.account == link.account));
+        }
+        for descendant in descendants {
             let Some(id) = descendant.credential_id() else { continue };
             let account = descendant.account.and_then(AccountId::from_number);
             let ends = |credential: &Credential| match credential.kind {

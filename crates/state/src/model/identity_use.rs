@@ -27,10 +27,9 @@ impl IdentityUse {
         Self { id, used_at, service, certificate: None, sign_in: None }
     }
 
-    /// Each person and role has an id of its own, so that a report loses no role.
+    /// Each person, name and role has an id of its own, so that a report loses none of them.
     pub fn of_sign_in(sign_in: proto::PersonRecord, time: UnixMillis) -> Self {
-        let unnamed = proto::PersonRecord { name: String::new(), ..sign_in.clone() };
-        let id = lower_hex(&name_hash(&unnamed.encode_to_vec()));
+        let id = lower_hex(&name_hash(&sign_in.encode_to_vec()));
         Self { sign_in: Some(Arc::new(sign_in)), ..Self::new(id.into(), time, Arc::default()) }
     }
 

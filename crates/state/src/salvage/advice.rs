@@ -1,5 +1,7 @@
 //! The sources whose revocations a salvage has left, which health advises to repeat.
 
+use keystead_types::shell::quote;
+
 use crate::proto::LeftRevocations;
 use crate::view::View;
 
@@ -44,9 +46,5 @@ pub fn repeating_command(source: &str, options: &[String]) -> String {
 }
 
 fn shell_word(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_/:=.,@".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    quote(word).unwrap_or_else(|| "PATH".to_owned())
 }

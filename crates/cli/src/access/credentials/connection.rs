@@ -39,6 +39,11 @@ impl ConnectionArguments {
     }
 }
 
+/// This program sends only what it knows, so the node lacks the operation or one of its members.
+fn is_unknown_to_node(code: &str) -> bool {
+    matches!(code, "UnknownOperationException" | "SerializationException")
+}
+
 pub struct Connection {
     source: Source,
     /// Empty if the command names none.
@@ -70,7 +75,7 @@ impl Connection {
             Source::Account(client) => {
                 let target = format!("{TARGET_PREFIX}{}", O::NAME);
                 match call_patiently(client, "kms", &target, &serde_json::to_value(input)?).await {
-                    Err(error) if error_code(&error) == Some("UnknownOperationException") => {
+                    Err(error) if error_code(&error).is_some_and(is_unknown_to_node) => {
                         Err(error.context("this needs a node of a later release of Keystead"))
                     }
                     Err(error) if O::IS_CHANGE && may_be_done(&error) => {

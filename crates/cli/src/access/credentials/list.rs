@@ -1,6 +1,6 @@
 //! `keystead credentials list`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use keystead_cluster_client::pager::Pager;
 use keystead_review_api::credentials::{Credential, ListCredentials};
@@ -10,7 +10,7 @@ use keystead_types::{CredentialKind, UnixMillis, UserName};
 use serde_json::{Value, json};
 
 use super::connection::ConnectionArguments;
-use crate::arguments::person::{PERSON_HELP, columns_with_person};
+use crate::arguments::person::{PERSON_COLUMN, PERSON_HELP, columns_with_person};
 use crate::audit::inventory::Format;
 
 const TABLE_COLUMNS: [&str; 7] = ["Id", "Kind", "Owner", "Status", "MadeBy", "Expires", "LastUsed"];
@@ -30,6 +30,9 @@ pub struct ListArguments {
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Table)]
     output: Format,
+    /// With --output csv: add a last column with the person from whose sign-in a credential stems.
+    #[arg(long)]
+    with_person: bool,
     /// The same as --output json.
     #[arg(long, conflicts_with = "output")]
     json: bool,
@@ -45,6 +48,7 @@ fn parse_kind(text: &str) -> Result<CredentialKind, String> {
 pub async fn run(arguments: &ListArguments) -> Result<()> {
     let mut connection = arguments.connection.connect().await?;
     let format = if arguments.json { Format::Json } else { arguments.output };
+    ensure!(!arguments.with_person || format == Format::Csv, "--with-person needs --output csv");
     let user = arguments.user.as_ref().map(ToString::to_string);
     let kind = arguments.kind.map(|kind| kind.to_string());
     let (mut rows, mut persons, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
@@ -61,7 +65,10 @@ pub async fn run(arguments: &ListArguments) -> Result<()> {
     }
     match format {
         Format::Table => output::print_table(&columns_with_person(&TABLE_COLUMNS, &rows), &rows)?,
-        Format::Csv => output::print_csv(&columns_with_person(&CSV_COLUMNS, &rows), &rows)?,
+        Format::Csv => {
+            let person = arguments.with_person.then_some(PERSON_COLUMN);
+            output::print_csv(&Vec::from_iter(CSV_COLUMNS.into_iter().chain(person)), &rows)?;
+        }
         Format::Json => {
             let answer = json!({
                 "Credentials": rows,

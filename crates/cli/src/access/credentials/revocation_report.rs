@@ -46,12 +46,12 @@ impl Report {
 
     pub fn conclusion(&self, accepts_missing_target: bool) -> &'static str {
         let Revocation { is_target_found, ended, still_works, .. } = &self.0;
-        let has_more_to_end = still_works.iter().any(|one| one.is_checked && one.command.is_some());
+        let has_more_to_end = still_works.iter().any(|one| one.is_of_target);
         match is_target_found {
             _ if accepts_missing_target && ended.is_empty() => "No further credential has ended.",
             Some(false) => "The revocation is stored, but its target was not found.",
             None if ended.is_empty() => {
-                "The revocation is stored. This node's release cannot tell whether it ends anything."
+                "The revocation is stored. Until all members are upgraded, the cluster cannot tell whether it ends anything."
             }
             _ if has_more_to_end || self.not_ended_count() > 0 => {
                 "The revocation has taken effect only in part: see above what still works."
@@ -105,10 +105,16 @@ impl Report {
         }
         if self.0.spared.iter().any(|spared| spared.is_secret_seen) {
             output::print_line(
-                "Replace each spared credential whose secret was seen: a copy of it still works.",
+                "Replace each spared credential whose secret was seen: a copy of it still works, \
+                 and may have made the other spared ones.",
             )?;
         }
-        self.0.notes.iter().try_for_each(|note| output::print_escaped(note))?;
+        let is_repeated = |note: &String| self.0.still_works.iter().any(|one| one.what == *note);
+        self.0
+            .notes
+            .iter()
+            .filter(|note| !is_repeated(note))
+            .try_for_each(|note| output::print_escaped(note))?;
         self.print_remaining("What still works:", true)?;
         self.print_remaining("Not checked:", false)
     }
