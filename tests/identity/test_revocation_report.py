@@ -128,6 +128,13 @@ def test_a_session_of_another_region_is_not_reported_as_ended(tmp_path):
         assert EFFECT in keystead(*command, "--region", OTHER_REGION).stdout
 
 
+def test_the_command_for_another_region_accepts_a_missing_user_or_provider(site):
+    for target in ["--user", "nobody"], ["--issuer", "https://other.example", "--subject", "1"]:
+        site.run("credentials", "revoke", *target, "--yes", status=3)
+        printed = site.run("credentials", "revoke", *target, "--yes", "--if-exists").stdout
+        assert "This Region has no" in printed and EFFECT not in printed
+
+
 def test_an_unknown_fingerprint_is_not_reported_as_ended(site):
     report = site.revoke("cd" * 32)
     assert not report["IsTargetFound"] and report["Ended"] == []

@@ -302,9 +302,9 @@ def test_the_pages_name_the_verified_person_and_not_the_session(team, consoles):
     name, alias = f"{uuid.uuid4().hex[:8]}@shop.example", team.new_key()
     chief = team.visitor(consoles, ADMINISTRATORS, email=name, email_verified=True)
     chief.sign_in()
-    intern = team.provider.person(KEY_USERS)
+    intern = team.provider.person(ADMINISTRATORS)
     reply = team.node.client("sts").assume_role_with_web_identity(
-        RoleArn=f"arn:aws:iam::{ACCOUNT}:role/{KEY_USERS}",
+        RoleArn=f"arn:aws:iam::{ACCOUNT}:role/{ADMINISTRATORS}",
         RoleSessionName=name,
         WebIdentityToken=team.provider.id_token(intern),
     )

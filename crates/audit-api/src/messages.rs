@@ -136,6 +136,9 @@ pub struct Searched {
     /// Says whom a name in the filter has selected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selection: Option<String>,
+    /// The id of the person whom the filter has selected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
     pub version: u32,
 }
 

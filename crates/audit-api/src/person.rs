@@ -93,6 +93,10 @@ impl SelectedPeople {
             .push("A session that only has this name is left out; its ARN finds it.".to_owned());
     }
 
+    pub fn person_id(&self) -> Option<String> {
+        self.of_person.clone().or(self.of_principal.clone())
+    }
+
     pub fn description(&self) -> Option<String> {
         (!self.sentences.is_empty()).then(|| self.sentences.join(" "))
     }

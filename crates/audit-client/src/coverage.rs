@@ -12,6 +12,8 @@ pub struct Coverage {
     failures: BTreeSet<String>,
     /// Sentences that say whom a name in the question has selected.
     pub selections: BTreeSet<String>,
+    /// The id of the person whom the question has selected.
+    pub person: Option<String>,
     /// Whether the question named a start. Without one, it is about what the trail keeps.
     pub(crate) has_start: bool,
 }
@@ -31,6 +33,7 @@ impl Coverage {
         self.add_gaps(other.gaps);
         self.failures.extend(other.failures);
         self.selections.extend(other.selections);
+        self.person = self.person.take().or(other.person);
     }
 
     /// Whether nothing at all is missing. Only then may an answer say that something did not happen.

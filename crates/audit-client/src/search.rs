@@ -35,6 +35,7 @@ pub async fn next_page(
         "a search for a person needs a node of version 0.7.0 or later"
     );
     coverage.selections.extend(searched.selection.take());
+    coverage.person = searched.person.take();
     if searched.version < THIRD_VERSION && search.filter.needs_third_version() {
         coverage.add_failure(NEEDS_THIRD_VERSION.to_owned());
     }

@@ -173,7 +173,12 @@ impl CloudTrail {
             .page
             .gaps
             .retain(|gap| !gap.is_expired || since.is_some() || version >= SECOND_VERSION);
-        Ok(Searched { version: FOURTH_VERSION, selection: people.description(), ..searched })
+        Ok(Searched {
+            version: FOURTH_VERSION,
+            selection: people.description(),
+            person: people.person_id(),
+            ..searched
+        })
     }
 
     async fn verify(self: &Arc<Self>, member: &str, question: Question) -> Result<Vec<u8>, String> {

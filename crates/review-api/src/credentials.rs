@@ -129,8 +129,8 @@ messages! {
         /// For a sign-out: the sessions that came from the session `id` end too, but nothing else that
         /// it has made.
         pub with_sessions: bool,
-        /// Whether it is no error that no account has the access key with this `id`, or that an id in
-        /// `spare` is not among what ends.
+        /// Whether it is no error that the Region lacks the access key, the user or the provider, or that
+        /// an id in `spare` is not among what ends.
         pub if_exists: bool,
         pub user: Option<String>,
         pub issuer: Option<String>,
@@ -153,6 +153,8 @@ messages! {
         pub notes: Vec<String>,
         /// `None` if the cluster cannot tell: a node of release 0.6.0, or a person before cluster version 14.
         pub is_target_found: Option<bool>,
+        /// Whether nothing is stored, because the request has `if_exists` and the Region lacks the target.
+        pub is_skipped: bool,
         /// The account in which the revocation holds; `None` if it holds in all.
         pub account: Option<String>,
         /// The target, if that is a person.

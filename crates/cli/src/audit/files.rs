@@ -91,6 +91,7 @@ impl Files {
             page,
             version: FOURTH_VERSION,
             selection: people.description(),
+            person: people.person_id(),
             ..Searched::default()
         })
     }

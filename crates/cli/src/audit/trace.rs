@@ -87,6 +87,8 @@ pub async fn run(
     let on_spared = notes_on_spared(&mut source, &found, &period).await?;
     found.notes.extend(on_spared);
     let present = way_back::read_present_state(&mut source, &findings).await;
+    // In another Region, the name may be unknown, or another person's.
+    let start = found.coverage.person.clone().map_or(start, Start::Person);
     let next_traces =
         way_back::next_traces(&mut source, &start, period.since, &spare, &findings).await;
     let steps = findings.into_steps(&found, &present, !region.is_empty());

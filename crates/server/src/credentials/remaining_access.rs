@@ -327,13 +327,14 @@ impl Call<'_> {
     /// Returns the arguments of the revocations that would end the target in another Region.
     fn targets_in_other_regions(&self, planned: &Planned<'_>, is_found: bool) -> Vec<String> {
         let spare = spare_options(planned);
+        let if_exists = if spare.is_empty() { " --if-exists" } else { &spare };
         let target = match &planned.target {
             Selected::User(name) => {
-                return Vec::from_iter(option("user", name.as_str()).map(|user| user + &spare));
+                return Vec::from_iter(option("user", name.as_str()).map(|user| user + if_exists));
             }
             Selected::Person(person) => {
                 let options = person_options(&person.issuer.url(), &person.subject);
-                return Vec::from_iter(options.map(|options| options + &spare));
+                return Vec::from_iter(options.map(|options| options + if_exists));
             }
             Selected::Credential(target) => target,
         };
@@ -343,8 +344,8 @@ impl Call<'_> {
         if id.is_temporary() && is_found {
             return Vec::new();
         }
-        if id.is_access_key() && spare.is_empty() {
-            return vec![format!("{id}{descendants} --if-exists")];
+        if id.is_access_key() {
+            return vec![format!("{id}{descendants}{if_exists}")];
         }
         // That Region may not know the certificate, and so would miss others with the same key.
         let known = self.view.certificate(id.as_str());

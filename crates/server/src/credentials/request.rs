@@ -175,8 +175,8 @@ impl Revocation {
             person,
             spare,
         } = input;
-        if if_exists && id.is_none() && spare.is_empty() {
-            return Err(invalid("IfExists needs Id or Spare."));
+        if if_exists && certificate.is_some() && spare.is_empty() {
+            return Err(invalid("With Certificate, IfExists needs Spare."));
         }
         let is_session = |id: &str| parse_id(id.trim()).is_ok_and(|id| id.is_temporary());
         if with_sessions && !id.as_deref().is_some_and(is_session) {

@@ -28,15 +28,17 @@ impl Call<'_> {
         let target = self.select_target(&revocation.target)?;
         let mut command = self.authorised_command(&target, evidence)?;
         self.check_version(revocation)?;
-        // A key that still works in another account must not pass for one that has ended.
-        if let Selected::Credential(CredentialTarget { id, .. }) = target
-            && revocation.if_exists
-            && self.view.access_key_by_text(id.as_str()).is_none()
-            && matches!(self.view.plan_revocation(&command), Err(Reason::AccessKeyNotFound))
+        if revocation.if_exists
+            && let Some(missing) = self.missing_target(&target, &command)
         {
-            let notes = vec![format!("This Region has no access key {id}.")];
+            let notes = vec![format!("This Region has no {missing}.")];
             let is_target_found = Some(false);
-            return Answer::new(&api::Revocation { notes, is_target_found, ..Default::default() });
+            return Answer::new(&api::Revocation {
+                notes,
+                is_target_found,
+                is_skipped: true,
+                ..Default::default()
+            });
         }
         let mut plan = self.plan(&command)?;
         if !revocation.spare.is_empty() {
@@ -77,6 +79,32 @@ impl Call<'_> {
                 self.account = Some(person.account);
                 Ok(Selected::Person(person))
             }
+        }
+    }
+
+    /// Describes what the Region lacks, if the revocation would fail for that reason.
+    fn missing_target(
+        &self,
+        target: &Selected<'_>,
+        command: &proto::RevokeCredentials,
+    ) -> Option<String> {
+        match (target, self.view.plan_revocation(command)) {
+            // A key that still works in another account must not pass for one that has ended.
+            (Selected::Credential(CredentialTarget { id, .. }), Err(Reason::AccessKeyNotFound)) => {
+                self.view
+                    .access_key_by_text(id.as_str())
+                    .is_none()
+                    .then(|| format!("access key {id}"))
+            }
+            (Selected::User(name), Err(Reason::UserNotFound)) => Some(format!("user {name}")),
+            (Selected::Person(person), Ok(plan)) => {
+                let provider = self.view.oidc_provider_by_issuer(person.account, &person.issuer);
+                let has_made_nothing = plan.ended.is_empty() && plan.in_other_accounts.is_empty();
+                let is_unknown = self.view.people().get(&person.link()).is_none();
+                (provider.is_none() && has_made_nothing && is_unknown)
+                    .then(|| format!("identity provider {}", person.issuer.url()))
+            }
+            _ => None,
         }
     }
 

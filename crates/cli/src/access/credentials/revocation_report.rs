@@ -44,11 +44,13 @@ impl Report {
         own != other
     }
 
-    pub fn conclusion(&self, accepts_missing_target: bool) -> &'static str {
+    pub fn conclusion(&self, accepts_missing_id: bool) -> &'static str {
         let Revocation { is_target_found, ended, still_works, .. } = &self.0;
         let has_more_to_end = still_works.iter().any(|one| one.is_of_target);
         match is_target_found {
-            _ if accepts_missing_target && ended.is_empty() => "No further credential has ended.",
+            _ if self.0.is_skipped || (accepts_missing_id && ended.is_empty()) => {
+                "No further credential has ended."
+            }
             Some(false) => "The revocation is stored, but its target was not found.",
             None if ended.is_empty() => {
                 "The revocation is stored. Until all members are upgraded, the cluster cannot tell whether it ends anything."

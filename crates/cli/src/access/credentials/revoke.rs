@@ -18,7 +18,6 @@ use crate::arguments::certificate_file;
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("target").required(true)))]
-#[command(group(ArgGroup::new("may_be_missing").args(["id", "spare"]).multiple(true)))]
 pub struct RevokeArguments {
     /// Access key id (AKIA…), id of a session or a token (ASIA…), or SHA-256 fingerprint of a certificate.
     #[arg(group = "target")]
@@ -44,8 +43,8 @@ pub struct RevokeArguments {
     /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
     #[arg(long, value_name = "ID")]
     spare: Vec<String>,
-    /// Succeed also if the Region has no such access key, as after its deletion, or if an id of --spare is not in the plan.
-    #[arg(long, requires = "may_be_missing")]
+    /// Succeed also if the Region has no such access key, user or provider, or if an id of --spare is not in the plan.
+    #[arg(long)]
     if_exists: bool,
     /// Show the plan, and change nothing.
     #[arg(long = "plan")]
