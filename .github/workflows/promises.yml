@@ -41,10 +41,12 @@ jobs:
           - {check: canaries, minutes: 180}
           - {check: transit, minutes: 240}
           - {check: kmip, minutes: 240}
+          - {check: intrusions 140, minutes: 240}
           - {check: audit-under-kill, minutes: 120}
           # It builds the program three times.
           - {check: simulation-catches, minutes: 180}
           - {check: revocation-caught, minutes: 120}
+          - {check: intrusions-caught, minutes: 180}
           - {check: syscalls-no-fsync, minutes: 120}
     uses: ./.github/workflows/in-debian.yml
     with:

@@ -59,7 +59,7 @@ class Credential:
         return self.certificate.write(*paths)
 
     def aws(self, node: Member, service: str) -> Any:
-        return node.client(service, credentials=self.keys)
+        return node.client(service, node.cluster.region, credentials=self.keys)
 
     def vault(self, node: Member) -> Vault:
         if self.certificate:
@@ -107,7 +107,8 @@ class Credential:
             # A client of boto3 for each call would take longer than all else.
             key, secret, *token = self.keys
             headers = {"X-Amz-Security-Token": token[0]} if token else {}
-            signed = node.sign(LIST_KEYS, access_key=key, secret=secret, headers=headers)
+            signer = {"access_key": key, "secret": secret, "region": node.cluster.region}
+            signed = node.sign(LIST_KEYS, headers=headers, **signer)
             answer = connection(node.endpoint, node.authority).pool.request(
                 "POST", signed.url, body=signed.body, headers=dict(signed.headers)
             )
