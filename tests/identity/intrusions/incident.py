@@ -16,7 +16,7 @@ from identity.intrusions.world import new_world
 
 MOVES = 16
 OF_LEAVER = moves_credentials.MOVES
-OF_INTRUDER = [*OF_LEAVER * 2, *[moves_credentials.enter] * 6, *moves_iam.MOVES, *moves_keys.MOVES]
+OF_INTRUDER = [*OF_LEAVER * 2, *[moves_credentials.enter] * 7, *moves_iam.MOVES, *moves_keys.MOVES]
 
 
 @dataclasses.dataclass
@@ -60,7 +60,7 @@ class Incident:
             self.ways_before = len(judge.confirm_ways())
         assert not bystanders.losses()
         if not report.has_left:
-            intruder.make_moves([moves_last.do_damage], rng.randrange(3))
+            intruder.make_moves([moves_last.do_damage], rng.randrange(4))
         moves_last.hide(intruder)
 
         responder.respond(report, world.home.region, world.home.account)

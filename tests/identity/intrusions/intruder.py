@@ -8,7 +8,7 @@ from identity.intrusions.holdings import FRIDA, GUSTAV, IMPOSTOR, OUTSIDER, Pers
 
 # The intruder has the access keys of these users, and can sign in as these people. No command can
 # know that, so these credentials may stay. But each must again be as useless as at the beginning.
-ACCOMPLICES = ("clerk", "intern", "retired")
+ACCOMPLICES = ("clerk", "intern", "retired", "suspended")
 PEOPLE = (FRIDA, GUSTAV, IMPOSTOR, OUTSIDER)
 
 

@@ -76,7 +76,7 @@ class Judge:
             if session := answer(who.assume, estate.arn(f"role/{role}")):
                 yield self.keep(Way(who, "assumes", estate, role), session)
         kms = who.client("kms")
-        grant = {"GranteePrincipal": estate.arn("user/clerk"), "Operations": ["Decrypt"]}
+        grant = {"GranteePrincipal": estate.arn("root"), "Operations": ["Decrypt"]}
         for key in estate.keys.values():
             if decrypts(who, key.arn, key.ciphertext):
                 yield Way(who, "decrypts with", estate, key.name)

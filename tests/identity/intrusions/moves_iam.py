@@ -52,6 +52,23 @@ def widen_trust(intruder, actor, estate):
     intruder.traces.append((actor, f"takes back the statement {sid} of {role}", take_back))
 
 
+def extend_trust(intruder, actor, estate):
+    """He adds a name to a statement that others need."""
+    if not intruder.is_first("trust of admin", estate):
+        return
+    neighbour = intruder.world.neighbour(estate)
+    of_account, of_people, *others = trust_of(actor, "admin")
+    if intruder.rng.random() < 0.5:
+        guest = neighbour.users["clerk"]
+        of_account = trusting(estate.arn("root"), neighbour.arn("user/clerk"))
+    else:
+        guest = IMPOSTOR
+        of_people["Condition"]["StringEquals"][f"{COMPANY.name}:sub"].append(guest.subject)
+    set_trust(actor, "admin", of_account, of_people, *others)
+    text = f"adds {intruder.name_of(guest)} to a statement in the trust of admin"
+    intruder.note(actor, text, Way(guest, "assumes", estate, "admin"))
+
+
 def create_role(intruder, actor, estate):
     guest, trust = choose_guest(intruder, actor, estate)
     estate.add_role(actor, role := intruder.new_name("support"), trust)
@@ -79,13 +96,31 @@ def promote_clerk(intruder, actor, estate):
         intruder.traces.append((actor, opposite, lambda: getattr(iam, opposite)(**target)))
 
 
-def create_policy_version(intruder, actor, estate):
-    if intruder.is_first("policy version", estate):
-        actor.client("iam").create_policy_version(
-            PolicyArn=estate.arn("policy/abroad"), PolicyDocument=EVERYTHING, SetAsDefault=True
-        )
-        way = Way(estate.users["clerk"], "administers", estate)
-        intruder.note(actor, "gives the policy of clerk a version that allows everything", way)
+def change_policy_version(intruder, actor, estate):
+    name, user = intruder.rng.choice([("abroad", "clerk"), ("storage", "intern")])
+    if not intruder.is_first("policy version", estate, name):
+        return
+    iam, policy = actor.client("iam"), {"PolicyArn": estate.arn(f"policy/{name}")}
+    if is_new := intruder.rng.random() < 0.5:
+        iam.create_policy_version(**policy, PolicyDocument=EVERYTHING, SetAsDefault=True)
+    else:
+        iam.set_default_policy_version(**policy, VersionId="v1")
+    text = f"makes {'a new' if is_new else 'the first'} version of {name} the default"
+    intruder.note(actor, text, Way(estate.users[user], "administers", estate))
+    if intruder.rng.random() < 0.3:
+        iam.delete_policy_version(**policy, VersionId="v2")
+        intruder.note(actor, f"deletes the right version of {name}")
+
+
+def remove_deny(intruder, actor, estate):
+    if intruder.is_first("deny", estate):
+        iam = actor.client("iam")
+        if is_deleted := intruder.rng.random() < 0.5:
+            iam.delete_group_policy(GroupName="barred", PolicyName="own")
+        else:
+            iam.remove_user_from_group(GroupName="barred", UserName="suspended")
+        text = "deletes the policy of barred" if is_deleted else "removes suspended from barred"
+        intruder.note(actor, text, Way(estate.users["suspended"], "administers", estate))
 
 
 def lift_boundary(intruder, actor, estate):
@@ -132,8 +167,10 @@ def readmit(intruder, actor, estate):
 
 MOVES = [
     *[widen_trust, promote_clerk] * 2,
+    extend_trust,
     create_role,
-    create_policy_version,
+    change_policy_version,
+    remove_deny,
     lift_boundary,
     tag_clerk,
     activate_key,

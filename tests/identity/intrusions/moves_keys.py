@@ -1,5 +1,6 @@
 """The moves in which the intruder changes key policies, grants, aliases and replicas."""
 
+import json
 import os
 
 from identity.intrusions.intruder import Way
@@ -27,6 +28,30 @@ def widen_key_policy(intruder, actor, estate):
     add_to_key_policy(actor, key, statement(Principal={"AWS": principal}))
     ways = (Way(clerk, action, estate, key.name) for action in ("decrypts with", "may grant"))
     intruder.note(actor, f"adds {principal} to the policy of {key.name}", *ways)
+
+
+def extend_key_policy(intruder, actor, estate):
+    """He adds a principal to the statement that the account needs."""
+    key, kms = estate.keys[intruder.rng.choice(KEYS)], actor.client("kms")
+    if intruder.is_first("first statement", key):
+        clerk, arn = choose_clerk(intruder, estate)
+        first, *others = json.loads(kms.get_key_policy(KeyId=key.arn)["Policy"])["Statement"]
+        first["Principal"] = {"AWS": [estate.arn("root"), arn]}
+        kms.put_key_policy(KeyId=key.arn, Policy=document(first, *others))
+        way = Way(clerk, "decrypts with", estate, key.name)
+        intruder.note(actor, f"adds {arn} to the first statement of {key.name}", way)
+
+
+def mark_as_open(intruder, actor, estate):
+    """The policy of the clerk's group allows the keys with a certain tag or alias."""
+    key, kms = estate.keys[intruder.rng.choice(KEYS)], actor.client("kms")
+    if intruder.is_first("mark", key):
+        if is_tagged := intruder.rng.random() < 0.5:
+            kms.tag_resource(KeyId=key.arn, Tags=[{"TagKey": "open", "TagValue": "yes"}])
+        else:
+            kms.create_alias(AliasName=f"alias/open-{key.name}", TargetKeyId=key.arn)
+        way = Way(estate.users["clerk"], "decrypts with", estate, key.name)
+        intruder.note(actor, f"opens {key.name} with {'a tag' if is_tagged else 'an alias'}", way)
 
 
 def grant(intruder, grantor, estate, key):
@@ -108,5 +133,7 @@ def is_enabled(caller, key):
 
 MOVES = [
     *[widen_key_policy, create_grant, pass_on, redirect_alias, replicate] * 2,
+    extend_key_policy,
+    mark_as_open,
     name_bystander,
 ]

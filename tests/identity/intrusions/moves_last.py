@@ -4,8 +4,10 @@ These can close a way in for a while, so they come after the judge has seen each
 """
 
 from botocore.exceptions import ClientError
+from identity.intrusions.holdings import COMPANY
 from identity.intrusions.moves_keys import KEYS
 from identity.intrusions.world import ALIAS, document, set_trust, trusting
+from support.oidc import AUDIENCE
 from support.policies import deny, statement
 
 
@@ -35,6 +37,17 @@ def choose_damage(intruder, actor, estate):
         ),
         "deactivates the access key of batch": lambda: iam.update_access_key(
             UserName="batch", AccessKeyId=estate.users["batch"].id, Status="Inactive"
+        ),
+        "renames clerk": lambda: iam.update_user(UserName="clerk", NewUserName="assistant"),
+        "renames office": lambda: iam.update_group(GroupName="office", NewGroupName="bureau"),
+        "removes the audience of the company's provider": lambda: (
+            iam.remove_client_id_from_open_id_connect_provider(
+                OpenIDConnectProviderArn=estate.arn(f"oidc-provider/{COMPANY.name}"),
+                ClientID=AUDIENCE,
+            )
+        ),
+        f"makes the replica of {key.name} the primary": lambda: kms.update_primary_region(
+            KeyId=key.arn, PrimaryRegion=intruder.world.twin(estate).region
         ),
         f"lets admin trust only {stranger}": lambda: set_trust(actor, "admin", trusting(stranger)),
     }

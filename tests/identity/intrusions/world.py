@@ -11,11 +11,12 @@ from support.certificates import Authority
 from support.cluster import ACCOUNTS
 from support.node import ACCOUNT, binary
 from support.oidc import AUDIENCE
-from support.policies import allow, policy, statement
+from support.policies import allow, deny, policy, statement
 from support.regions import connected
 
 ADMINISTRATOR = "arn:aws:iam::aws:policy/AdministratorAccess"
 ALIAS = "alias/payroll"
+OPEN_ALIASES = ("alias/open-payroll", "alias/open-orders")
 SECRET = b"the salaries"
 USE = ["kms:Encrypt", "kms:Decrypt"]
 
@@ -72,8 +73,9 @@ class Estate:
     """One account in one Region.
 
     `users` has an access key of each user. `ci` is an administrator, and `app` and `batch` use the
-    keys. The other three can do nothing here: `clerk` has rights only for what the other account
-    may give him, `intern` has a permissions boundary, and the access key of `retired` is inactive.
+    keys. The others can do nothing here: `clerk` has rights only for open keys and for the other
+    account, `intern` has a permissions boundary, the access key of `retired` is inactive, and
+    `suspended` is in a group with a Deny.
     """
 
     def __init__(self, node, account):
@@ -108,8 +110,11 @@ class Estate:
             allow("kms:*", f"arn:aws:kms:*:{neighbour.account}:*"),
             allow("sts:AssumeRole", neighbour.arn("role/*")),
         ]
-        iam.create_policy(PolicyName="abroad", PolicyDocument=document(*abroad))
-        iam.create_policy(PolicyName="storage", PolicyDocument=document(allow("s3:*")))
+        for name, rights in ("abroad", abroad), ("storage", [allow("s3:*")]):
+            # The first version of each allowed too much.
+            made = iam.create_policy(PolicyName=name, PolicyDocument=document(allow("*")))["Policy"]
+            text = document(*rights)
+            iam.create_policy_version(PolicyArn=made["Arn"], PolicyDocument=text, SetAsDefault=True)
         self.add_user("ci", allow("*"))
         self.add_user("app", allow(USE))
         self.add_user("batch")
@@ -118,14 +123,22 @@ class Estate:
         retired = self.add_user("retired", allow("*"))
         iam.update_access_key(UserName="retired", AccessKeyId=retired.id, Status="Inactive")
         iam.attach_user_policy(UserName="clerk", PolicyArn=self.arn("policy/abroad"))
-        for group in "admins", "jobs", "office":
+        self.add_user("suspended", allow("*"))
+
+    def create_groups(self):
+        iam = self.root.client("iam")
+        by_tag = {"StringEquals": {"aws:ResourceTag/open": "yes"}}
+        by_alias = {"ForAnyValue:StringEquals": {"kms:ResourceAliases": list(OPEN_ALIASES)}}
+        for group, member, rights in [
+            ("admins", "ci", [allow("*")]),
+            ("jobs", "batch", [allow(USE)]),
+            ("office", "clerk", [allow(USE, Condition=it) for it in (by_tag, by_alias)]),
+            ("barred", "suspended", [deny("*")]),
+        ]:
             iam.create_group(GroupName=group)
-        iam.attach_group_policy(GroupName="admins", PolicyArn=ADMINISTRATOR)
-        iam.put_group_policy(
-            GroupName="jobs", PolicyName="own", PolicyDocument=document(allow(USE))
-        )
-        iam.add_user_to_group(GroupName="jobs", UserName="batch")
-        iam.add_user_to_group(GroupName="office", UserName="clerk")
+            text = document(*rights)
+            iam.put_group_policy(GroupName=group, PolicyName="own", PolicyDocument=text)
+            iam.add_user_to_group(GroupName=group, UserName=member)
 
     def create_roles(self):
         iam = self.root.client("iam")
@@ -138,7 +151,8 @@ class Estate:
 
     def create_keys(self, neighbour):
         kms = self.root.client("kms")
-        own = statement(Principal={"AWS": self.arn("root")})
+        # A printed command must quote this text for the shell.
+        own = statement(Sid='The account\'s "own" $RIGHTS', Principal={"AWS": self.arn("root")})
         tagged = {"aws:PrincipalTag/team": "payroll", "kms:CallerAccount": self.account}
         team = statement(Principal={"AWS": "*"}, Action=USE, Condition={"StringEquals": tagged})
         for name, text in ("payroll", document(own, team)), ("orders", document(own)):
@@ -159,6 +173,7 @@ class World:
         self.home = self.estates[0]
         for estate in self.estates:
             estate.create_users(self.neighbour(estate))
+            estate.create_groups()
             estate.create_roles()
         for estate in self.estates:
             neighbour = self.neighbour(estate)
