@@ -1,11 +1,12 @@
 """A script that does only what Keystead's commands print. It knows nothing of the world."""
 
+import collections
 import dataclasses
 import json
 import shlex
 
 REVOKE, TRACE = "keystead credentials revoke", "keystead audit trace"
-MAX_COMMANDS = 400
+MAX_LOG_LINES = 2000
 
 
 @dataclasses.dataclass
@@ -28,6 +29,8 @@ def option_in(line, option):
 class Responder:
     def __init__(self, terminal):
         self.terminal, self.followed = terminal, set()
+        # A trace waits until the commands of the one before have run, so that none is outdated.
+        self.waiting_traces = collections.deque()
         # What ran and what it said, and the printed commands that have failed.
         self.log, self.failures = [], []
 
@@ -49,6 +52,8 @@ class Responder:
         # The changes of somebody who leaves are work, and stay.
         if not report.has_left:
             self.follow(f"{TRACE} {shlex.join(start)}", region, account)
+        while self.waiting_traces:
+            self.trace(*self.waiting_traces.popleft())
 
     def follow(self, line, region, account):
         assert line.startswith(("keystead ", "aws ")), f"this is no command: {line}"
@@ -65,7 +70,7 @@ class Responder:
         if line.startswith(REVOKE):
             self.revoke(line, region, account)
         else:
-            self.trace(line, region, account)
+            self.waiting_traces.append((line, region, account))
 
     def revoke(self, line, region, account):
         confirmed = line if "--yes" in shlex.split(line) else f"{line} --yes"
@@ -90,7 +95,7 @@ class Responder:
 
     def run(self, line, region, account):
         """Returns the standard output."""
-        assert len(self.log) < MAX_COMMANDS, "the commands lead to no end"
+        assert len(self.log) < MAX_LOG_LINES, "the commands lead to no end"
         done = self.terminal.run(line, region, account)
         self.log.append(f"{region}/{account}$ {line}")
         if done.returncode != 0:
