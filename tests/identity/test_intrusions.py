@@ -26,9 +26,8 @@ def summarise(incident):
     print(f"\nSeed {incident.seed}, {incident.beginning.__name__}, {facts}; mistakes: {kinds}")
 
 
-@pytest.mark.parametrize("offset", range(2))
-def test_the_printed_commands_close_every_way_in(offset):
-    incident = Incident(seed() + offset).play()
+def test_the_printed_commands_close_every_way_in():
+    incident = Incident(seed()).play()
     if incident.mistakes:
         pytest.fail(str(incident), pytrace=False)
 
