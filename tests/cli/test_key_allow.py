@@ -10,6 +10,7 @@ from support.commands import Shell
 from support.node import ACCOUNT, OTHER_ACCOUNT, OTHER_REGION, serving
 from support.people import delete_user, iam_of, new_user, unique_name
 from support.policies import allow, deny, policy, statement, text_of
+from support.sessions import assume, keys_of, new_role, trust
 
 ACTIONS = "Encrypt", "GenerateDataKey", "DescribeKey"
 
@@ -140,6 +141,31 @@ def test_disallow_names_the_role_through_which_a_user_still_gets_in(server, shel
     assert f" as arn:aws:iam::{ACCOUNT}:role/{role}" in said
     result(shell, f"disallow {key} --role {role}")
     assert result(shell, f"disallow {key} --user {user.name}")["StillAllowed"] == []
+
+
+def test_disallow_says_that_it_has_not_checked_existing_sessions(server, shell, key):
+    user = new_user(server)
+    role = new_role(server, document=trust(user.arn))
+    session = server.client(credentials=keys_of(assume(user.client("sts"), role)))
+    result(shell, f"allow {key} --role {role['RoleName']}")
+    iam_of(server).update_assume_role_policy(RoleName=role["RoleName"], PolicyDocument=trust())
+    done = shell.run("key", "disallow", key, "--user", user.name, "--json")
+    assert json.loads(done.stdout)["StillAllowed"] == [] and usable(session, key)
+    said = done.stderr.decode()
+    assert "existing sessions were not checked" in said and role["Arn"] in said
+    done = shell.run("key", "disallow", key, "--role", role["RoleName"])
+    assert role["Arn"] not in done.stderr.decode() and not usable(session, key)
+
+
+def test_disallow_names_a_federated_user_that_the_key_policy_names(server, shell, kms):
+    user = new_user(server, allow("sts:GetFederationToken"))
+    federated = f"arn:aws:sts::{ACCOUNT}:federated-user/partner"
+    partner = statement(Sid="Partner", Principal={"AWS": federated}, Action="kms:Encrypt")
+    key = kms.create_key(Policy=text_of(policy(statement(), partner)))["KeyMetadata"]["Arn"]
+    said = shell.run("key", "disallow", key, "--user", user.name).stderr.decode()
+    assert f"{federated} may call Encrypt." in said and "sts:GetFederationToken" in said
+    token = user.client("sts").get_federation_token(Name="partner")
+    assert usable(server.client(credentials=keys_of(token)), key) == {"Encrypt"}
 
 
 def test_a_lifted_condition_is_a_gain_and_a_remaining_one_is_named(server, shell, key):

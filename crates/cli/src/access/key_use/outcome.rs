@@ -136,12 +136,7 @@ impl<'a> Access<'a> {
         &'s self,
         principal: &'s str,
     ) -> impl Iterator<Item = (Row, &'s PrincipalAccess)> {
-        let is_reached = move |row: &&PrincipalAccess| {
-            row.principal == principal
-                || row.assumed_by.iter().any(|other| other == principal)
-                || is_session_of(&row.principal, principal)
-        };
-        self.rows.iter().filter(is_reached).map(move |row| {
+        self.rows.iter().filter(move |row| is_reached_by(row, principal)).map(move |row| {
             let acting_as = (row.principal != principal).then(|| row.principal.clone());
             (Row { principal: principal.into(), acting_as, ..Row::default() }, row)
         })
@@ -180,6 +175,34 @@ impl<'a> Access<'a> {
         .collect()
     }
 
+    /// Returns the federated users that a policy or a grant names, in the account of one of these
+    /// users. The analysis does not say who can take such a name.
+    pub fn named_federated_users(&self, principals: &[String]) -> Vec<Row> {
+        let users = Vec::from_iter(principals.iter().filter(|arn| arn.contains(":user/")));
+        let is_named = |row: &&PrincipalAccess| {
+            is_federated_user(row)
+                && row.assumed_by.is_empty()
+                && users.iter().any(|user| account_of(user) == account_of(&row.principal))
+        };
+        let named = self.rows.iter().filter(is_named);
+        named.flat_map(|row| self.still_allowed(&row.principal)).collect()
+    }
+
+    /// Returns the roles and their named sessions that have an action of the change, and that one of
+    /// the principals cannot become now. It may still have a session from an earlier time.
+    pub fn roles_of_earlier_sessions(&self, principals: &[String]) -> Vec<String> {
+        let is_out_of_reach = |row: &PrincipalAccess| {
+            principals.iter().any(|principal| !is_reached_by(row, principal))
+        };
+        let is_unchecked = |row: &&PrincipalAccess| {
+            matches!(row.kind, PrincipalKind::Role | PrincipalKind::Session)
+                && !is_federated_user(row)
+                && is_out_of_reach(row)
+                && !self.rights_of(&row.principal).is_empty()
+        };
+        self.rows.iter().filter(is_unchecked).map(|row| row.principal.clone()).collect()
+    }
+
     /// The analysis does not see who may assume the roles of other accounts.
     pub fn foreign_principals(&self) -> Vec<String> {
         let foreign = self
@@ -190,10 +213,24 @@ impl<'a> Access<'a> {
     }
 }
 
+fn is_reached_by(row: &PrincipalAccess, principal: &str) -> bool {
+    row.principal == principal
+        || row.assumed_by.iter().any(|other| other == principal)
+        || is_session_of(&row.principal, principal)
+}
+
+fn is_federated_user(row: &PrincipalAccess) -> bool {
+    matches!(row.kind, PrincipalKind::Session) && row.principal.contains(":federated-user/")
+}
+
+fn account_of(arn: &str) -> Option<&str> {
+    arn.split(':').nth(4)
+}
+
 /// Whether a policy names one session of a role, or a pattern of them.
 fn is_session_of(session: &str, role: &str) -> bool {
-    let (account, name) = (role.split(':').nth(4), role.rsplit('/').next());
+    let name = role.rsplit('/').next();
     let of_session =
         session.split_once(":assumed-role/").and_then(|(_, rest)| rest.split('/').next());
-    role.contains(":role/") && session.split(':').nth(4) == account && of_session == name
+    role.contains(":role/") && account_of(session) == account_of(role) && of_session == name
 }

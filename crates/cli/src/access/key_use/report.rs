@@ -3,13 +3,15 @@
 use anyhow::Result;
 use keystead_cluster_client::Backend;
 use keystead_cluster_client::words::Name;
-use keystead_terminal::output::{print_escaped, print_object};
+use keystead_terminal::output::{escape_controls, print_escaped, print_object};
 use keystead_terminal::prompt::warn;
 use serde_json::json;
 
 use super::Direction;
 use super::edit::Edit;
 use super::outcome::{Access, Row};
+
+const MAX_SHOWN_ROLES: usize = 5;
 
 #[derive(Default)]
 pub(super) struct Report {
@@ -23,6 +25,8 @@ pub(super) struct Report {
     still_allowed: Vec<Row>,
     escalations: Vec<Row>,
     foreign_principals: Vec<String>,
+    named_federated_users: Vec<Row>,
+    roles_of_earlier_sessions: Vec<String>,
     /// Why the cluster has not said who may use the key.
     gap: Option<String>,
 }
@@ -75,6 +79,32 @@ impl Report {
             self.escalations.extend(after.escalations(principal));
         }
         self.foreign_principals = after.foreign_principals();
+        self.named_federated_users = after.named_federated_users(principals);
+        self.roles_of_earlier_sessions = after.roles_of_earlier_sessions(principals);
+    }
+
+    /// Returns the ways to the key that may remain, although the analysis cannot show them.
+    fn unchecked_ways(&self) -> Vec<String> {
+        let mut ways = Vec::from_iter(self.named_federated_users.iter().map(|row| {
+            format!(
+                "{} may call {}. A user who may call sts:GetFederationToken for that name can \
+                 become it, and who may do so was not checked",
+                row.principal,
+                actions(row)
+            )
+        }));
+        let roles = &self.roles_of_earlier_sessions;
+        if !roles.is_empty() {
+            let mut shown = joined(roles.iter().take(MAX_SHOWN_ROLES));
+            if roles.len() > MAX_SHOWN_ROLES {
+                shown = format!("{shown} and {} more", roles.len() - MAX_SHOWN_ROLES);
+            }
+            ways.push(format!(
+                "existing sessions were not checked. Whoever still has a session of one of these \
+                 can use the key until it expires or is revoked: {shown}"
+            ));
+        }
+        ways
     }
 
     /// Prints the first line of the text, which need not wait for the analysis.
@@ -94,6 +124,7 @@ impl Report {
         warn(self.gap.iter().map(|gap| {
             format!("it is not known who gains or loses, or what other policies allow: {gap}")
         }));
+        warn(self.unchecked_ways().iter().map(|way| escape_controls(way)));
         if !json {
             return self.sentences(direction).iter().try_for_each(|line| print_escaped(line));
         }
