@@ -1,6 +1,7 @@
 //! Authentication, authorisation and the request pipeline.
 #![forbid(unsafe_code)]
 
+pub mod administrators;
 pub mod audit_identity;
 pub mod authenticate;
 pub mod author;
