@@ -5,16 +5,19 @@ import json
 import shlex
 import subprocess
 
+import pytest
 from botocore.exceptions import ClientError
+from identity import people_site
 from identity.test_credentials_command import Certificate, enrol, make_key, works
 from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role, register
 from support import archive_sites, health, sessions
 from support.archive_sites import lose_site
-from support.cluster import running
+from support.cluster import Cluster, running
 from support.node import ACCOUNT, binary, clean_environment, eventually
 from support.oidc import SUBJECT
 from support.people import new_user
 from support.policies import allow
+from support.releases import SIXTH
 from support.remote_operators import Operator, records
 
 PERSON = "--issuer", ISSUER.url, "--subject", SUBJECT, "--account", ACCOUNT
@@ -182,3 +185,109 @@ def test_the_printed_command_works_during_a_rolling_upgrade(tmp_path):
         del node.environment["KEYSTEAD_TEST_UNDERSTANDS"]
         node.restart()
         eventually(lambda: subprocess.run(command, **how).returncode == 0, 60, node.last_words)
+
+
+def plan_of(node, source, *words):
+    done = salvage(node, source, "--repeat-revocations", "--plan", "--output", "json", *words)
+    return json.loads(done.stdout)["RevocationPlan"], done.stderr
+
+
+def test_what_is_spared_stays_with_its_descendants(tmp_path):
+    with running({"backup": {"folder": str(tmp_path / "backups")}}, size=1) as cluster:
+        [node] = cluster.nodes
+        thief, app, admin = (new_user(node, allow("*")) for _ in range(3))
+        first, second, third, fourth = (new_user(node) for _ in range(4))
+        child, leaked = make_key(node, admin.access_key, first), make_key(node, app.access_key, app)
+        enrolled = enrol(node, thief.access_key)
+        older = backup(node, tmp_path / "older")
+        thief.client("iam").delete_access_key(UserName=app.name, AccessKeyId=app.access_key[0])
+        for key in thief.access_key, admin.access_key, leaked:
+            revoke(node, key[0], "--with-descendants")
+        node.client().create_key()
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+        replacement = make_key(node, thief.access_key, thief)
+        by_replacement = make_key(node, replacement, second)
+        by_leaked = make_key(node, leaked, third)
+        by_thief = make_key(node, thief.access_key, fourth)
+
+        named = app.access_key[0], admin.access_key[0], replacement[0], enrolled
+        spare = [word for one in named for word in ("--spare", one)]
+        wrong = "--spare", first.access_key[0]
+        refused = salvage(node, newer, "--all", "--repeat-revocations", "--yes", *wrong, status=1)
+        assert f"would not end {first.access_key[0]}" in refused.stderr
+        plan, _ = plan_of(node, newer, *spare)
+        assert {row["Name"] for row in plan["Spared"]} == {*named, child[0], by_replacement[0]}
+        assert works(node, thief.access_key)
+
+        added = salvage(node, newer, "--all", "--yes", *spare)
+        assert "Added: 1." in added.stderr and printed_command(added)[-len(spare) :] == spare
+        [finding] = health.findings(node, "RevocationsNotRepeated")
+        done = node.run(*shlex.split(finding["Commands"][0]["Run"])[2:], "--yes")
+        assert done.returncode == 0 and "Not repeated: 0." in done.stderr, done.stderr
+        assert f"Spared: {app.access_key[0]} of {app.arn}." in done.stderr
+        staying = app.access_key, admin.access_key, child, replacement, by_replacement
+        assert all(works(node, key) for key in staying)
+        assert enrolled in node.done("credentials", "list", "--kind", "kmip-certificate")
+        # The source has revoked `leaked` separately, so it ends although its maker is spared.
+        assert not any(works(node, key) for key in (thief.access_key, by_thief, leaked, by_leaked))
+        assert health.findings(node, "RevocationsNotRepeated") == []
+
+
+def test_the_plan_warns_if_no_administrator_would_be_left(tmp_path):
+    with running({"backup": {"folder": str(tmp_path / "backups")}}, size=1) as cluster:
+        [node] = cluster.nodes
+        root, admin = node.credentials(ACCOUNT), new_user(node, allow("*"))
+        new_user(node, allow("kms:*"))
+        older = backup(node, tmp_path / "older")
+        revoke(node, admin.access_key[0], "--with-descendants")
+        revoke(node, root[0])
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+        replacement = make_key(node, admin.access_key, admin)
+        warning = f"no administrator would be left in account {ACCOUNT}"
+        plan, said = plan_of(node, newer)
+        assert warning in said and plan["LeavesNoAdministrator"]
+        plan, said = plan_of(node, newer, "--spare", replacement[0])
+        assert warning not in said and not plan["LeavesNoAdministrator"]
+
+
+def test_a_person_whom_only_the_source_knows_is_readmitted_by_name(tmp_path):
+    (keys := tmp_path / "jwks.json").write_text(people_site.ISSUER.jwks())
+    settings = {
+        "oidc.issuer": [{"url": people_site.ISSUER.url, "jwks_file": str(keys)}],
+        "backup": {"folder": str(tmp_path / "backups")},
+    }
+    with running(settings, size=1) as cluster:
+        [node] = cluster.nodes
+        site, eve = people_site.Site(cluster.nodes), people_site.Person.new()
+        older = backup(node, tmp_path / "older")
+        site.sign_in(eve)
+        revoke(node, "--person", eve.name)
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+        salvage(node, newer, "--repeat-revocations", "--yes")
+        with pytest.raises(ClientError):
+            site.sign_in(eve)
+        node.done("credentials", "readmit", "--person", eve.name)
+        assert site.works(site.sign_in(eve))
+
+
+@pytest.mark.release
+def test_a_node_of_an_earlier_release_must_be_upgraded_first(tmp_path):
+    cluster = Cluster(tmp_path, {"backup": {"folder": str(tmp_path / "backups")}}, size=1)
+    [node] = cluster.nodes
+    node.program = SIXTH.program()
+    try:
+        cluster.form()
+        user = new_user(node)
+        older = backup(node, tmp_path / "older")
+        revoke(node, user.access_key[0])
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+        # The node goes on with its program, and only the command is the new one.
+        node.program = None
+        said = salvage(node, newer, "--repeat-revocations", "--yes", status=1).stderr
+        assert "Upgrade the node first" in said and "repeat the command to go on" not in said
+    finally:
+        cluster.kill()

@@ -278,6 +278,11 @@ impl<T> IntoMessage<T> for Result<tonic::Response<T>, tonic::Status> {
     }
 }
 
+/// Whether the node's version does not have the call.
+pub fn is_unknown_call(status: &tonic::Status) -> bool {
+    status.code() == tonic::Code::Unimplemented
+}
+
 fn status_to_error(status: &tonic::Status) -> AdminClientError {
     let mut source = status.source();
     while let Some(cause) = source {

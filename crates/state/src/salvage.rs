@@ -4,8 +4,10 @@
 //! `apply` uses [`Obstacle`] and [`missing_materials`], so their results are part of cluster version 11.
 
 mod advice;
+mod repetition;
 mod revocation_commands;
 mod revocations;
+mod sparing;
 mod stored_keys;
 
 use std::fmt;
@@ -20,9 +22,11 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::stored_keys::StoredKeys;
 use crate::view::View;
-pub use advice::repeating_command;
+pub use advice::{repeating_command, spare_options};
+pub use repetition::{Cause, Repetition};
 pub use revocation_commands::REPETITIONS_PER_COMMAND;
-pub use revocations::{Cause, KeptCredential, Repetition, RepetitionPlan};
+pub use revocations::{KeptCredential, RepetitionPlan};
+pub use sparing::MAX_SPARED;
 pub use stored_keys::{ConflictKind, StoredKeyConflict};
 
 /// A key of the other history that this one lacks, or of which it lacks key material or stored keys.

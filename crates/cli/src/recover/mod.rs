@@ -302,7 +302,7 @@ async fn keep(config: &Config, survey: &Survey, plan: &Plan, salvages: bool) -> 
             Vec::from_iter(shortfall.keys.iter().filter(|loss| loss.is_added_by_default()));
         let other = &survey.histories[shortfall.other];
         if let Some(source) = source_for_salvage(other).filter(|_| !losses.is_empty()) {
-            SourceRevocations::find(source, own, &[other]).advise(&mut client).await?;
+            SourceRevocations::find(source, own, &[other], &[])?.advise(&mut client).await?;
         }
         add_keys(&mut client, own, &mut expected, other, &losses).await?;
     }

@@ -2,17 +2,19 @@
 
 use std::path::{self, Path};
 
-use anyhow::{Context, Result, bail};
-use keystead_admin_api::client::{AdminClient, IntoMessage};
+use anyhow::{Context, Result, bail, ensure};
+use keystead_access::administrators::Ending;
+use keystead_admin_api::client::{AdminClient, IntoMessage, is_unknown_call};
 use keystead_admin_api::proto::{DismissRevocationsRequest, RepeatRevocationsRequest};
 use keystead_lifecycle::backup::Backup;
 use keystead_recovery::{History, SourceKind};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{ChangeRevocationAdvice, Command, LeftRevocations};
-use keystead_state::salvage::{Cause, KeptCredential, Repetition, RepetitionPlan};
+use keystead_state::salvage::{Cause, KeptCredential, MAX_SPARED, Repetition, RepetitionPlan};
 use keystead_state::{Credential, REPEATED_REVOCATIONS_VERSION, View};
 use keystead_terminal::output::{escape_controls, print_result, print_section};
-use keystead_terminal::prompt::eprint_line;
+use keystead_terminal::prompt::{eprint_line, warn};
+use keystead_types::{AccountId, CredentialId};
 use prost::Message;
 use serde_json::{Value, json};
 
@@ -27,14 +29,70 @@ pub struct SourceRevocations<'s> {
     /// A path or an S3 address, as a later command would name it.
     source: String,
     own: &'s History,
+    /// The ids of `--spare`.
+    chosen: &'s [CredentialId],
     /// An archive may have several histories.
     plans: Vec<(&'s View, RepetitionPlan)>,
 }
 
 impl<'s> SourceRevocations<'s> {
-    pub fn find(source: String, own: &'s History, others: &[&'s History]) -> Self {
-        let plan = |other: &&'s History| (other.view(), own.view().plan_repetition(other.view()));
-        Self { source, own, plans: others.iter().map(plan).collect() }
+    pub fn find(
+        source: String,
+        own: &'s History,
+        others: &[&'s History],
+        chosen: &'s [CredentialId],
+    ) -> Result<Self> {
+        ensure!(
+            chosen.len() <= MAX_SPARED,
+            "--spare takes at most {MAX_SPARED} ids; nothing was changed"
+        );
+        let plan = |other: &&'s History| {
+            (other.view(), own.view().plan_repetition_sparing(other.view(), chosen))
+        };
+        let found = Self { source, own, chosen, plans: others.iter().map(plan).collect() };
+        chosen.iter().try_for_each(|id| found.check_spared(id))?;
+        Ok(found)
+    }
+
+    /// After a typing error in an id, the repetition would end the application that it was to spare.
+    fn check_spared(&self, id: &CredentialId) -> Result<()> {
+        if self.spared().iter().any(|credential| credential.id == *id) {
+            return Ok(());
+        }
+        if self.repetitions().any(|one| one.subject.name == id.as_str()) {
+            bail!(
+                "{id} cannot be spared, because it is no access key or KMIP certificate here; nothing was changed"
+            );
+        }
+        bail!(
+            "this salvage would not end {id}, so it cannot spare it; nothing was changed. \
+             Without --spare, --repeat-revocations --plan shows the ids"
+        )
+    }
+
+    /// Returns what is spared, unless another history of the source ends it.
+    fn spared(&self) -> Vec<&Credential> {
+        let mut spared = Vec::from_iter(self.plans.iter().flat_map(|(_, plan)| &plan.spared));
+        spared.retain(|credential| {
+            let mut removed = self.repetitions().filter_map(|one| one.removed.as_ref());
+            !removed.any(|it| (it.account, &it.id) == (credential.account, &credential.id))
+        });
+        spared.sort_by_key(|credential| (credential.account, credential.id.clone()));
+        spared.dedup_by_key(|credential| (credential.account, credential.id.clone()));
+        spared
+    }
+
+    fn accounts_without_administrator(&self) -> Vec<AccountId> {
+        let view = self.own.view();
+        let Some(region) = view.region() else { return Vec::new() };
+        let mut credentials = Vec::new();
+        let mut persons = Vec::new();
+        for (other, plan) in &self.plans {
+            credentials.extend(plan.ended_credentials(view, other));
+            persons.extend(plan.revoked_persons().cloned());
+        }
+        let ending = Ending { view, region, credentials: &credentials, persons: &persons };
+        ending.accounts_without_administrator()
     }
 
     pub fn source(&self) -> &str {
@@ -50,13 +108,37 @@ impl<'s> SourceRevocations<'s> {
     }
 
     pub fn plan_as_json(&self) -> Value {
-        json!({ "Ends": self.ending_rows(), "Stays": self.staying_rows() })
+        json!({
+            "Ends": self.ending_rows(),
+            "Stays": self.staying_rows(),
+            "Spared": self.spared_rows(),
+            "LeavesNoAdministrator": !self.accounts_without_administrator().is_empty(),
+        })
     }
 
     pub fn print_plan(&self) -> Result<()> {
         print_section("Revocations to repeat", &["Name", "Owner", "Reason"], &self.ending_rows())?;
         let title = "These stay, although they stem from something that ends";
         print_section(title, &["Name", "Owner", "Reason"], &self.staying_rows())
+    }
+
+    pub fn print_spared(&self) -> Result<()> {
+        if self.chosen.is_empty() {
+            return Ok(());
+        }
+        print_section("Spared", &["Name", "Owner", "Reason"], &self.spared_rows())
+    }
+
+    fn spared_rows(&self) -> Vec<Value> {
+        let row = |credential: &Credential| {
+            let reason = match self.chosen.contains(&credential.id) {
+                true => "--spare names it",
+                false => "it stems from a spared access key",
+            };
+            let owner = self.owner_of(credential);
+            json!({ "Name": credential.id.as_str(), "Owner": owner, "Reason": reason })
+        };
+        self.spared().into_iter().map(row).collect()
     }
 
     fn ending_rows(&self) -> Vec<Value> {
@@ -103,6 +185,13 @@ impl<'s> SourceRevocations<'s> {
             "Sessions and tokens that came from these end too. Credentials that only the source has, \
              such as replacements, are not added.",
         );
+        warn(self.accounts_without_administrator().iter().map(|account| {
+            format!(
+                "no administrator would be left in account {account}: no other one has an active \
+                 access key or certificate, or has signed in. Create one first, and spare the new \
+                 access key with --spare if the plan then lists it"
+            )
+        }));
         if !self.can_be_exact() {
             eprint_line(&format!(
                 "warning: before cluster version {REPEATED_REVOCATIONS_VERSION}, a user is revoked \
@@ -120,10 +209,13 @@ impl<'s> SourceRevocations<'s> {
     pub async fn advise(&self, client: &mut AdminClient) -> Result<()> {
         for (other, plan) in &self.plans {
             if self.can_be_exact() && !plan.repetitions.is_empty() {
-                let added = LeftRevocations::new(&self.source, other, plan.repetitions.len());
+                let added = LeftRevocations {
+                    spared: self.chosen.iter().map(ToString::to_string).collect(),
+                    ..LeftRevocations::new(&self.source, other, plan.repetitions.len())
+                };
                 let change = ChangeRevocationAdvice { added: Some(added), removed: Vec::new() };
-                let sent = self.send(client, Operation::ChangeRevocationAdvice(change)).await;
-                sent.context("record that the source has revocations to repeat")?;
+                let step = "record that the source has revocations to repeat";
+                self.send(client, Operation::ChangeRevocationAdvice(change), step).await?;
             }
         }
         Ok(())
@@ -142,8 +234,8 @@ impl<'s> SourceRevocations<'s> {
                 break;
             }
             for command in commands {
-                let sent = self.send(client, command).await;
-                sent.context("repeat a revocation; repeat the command to go on")?;
+                self.send(client, command, "repeat a revocation; repeat the command to go on")
+                    .await?;
             }
             let read = self.read_cluster(client).await;
             ours =
@@ -187,14 +279,18 @@ impl<'s> SourceRevocations<'s> {
             return Ok(());
         }
         let change = ChangeRevocationAdvice { added: None, removed };
-        let sent = self.send(client, Operation::ChangeRevocationAdvice(change)).await;
-        sent.context("end the advice to repeat the revocations; repeat the command to go on")
+        let step = "end the advice to repeat the revocations; repeat the command to go on";
+        self.send(client, Operation::ChangeRevocationAdvice(change), step).await
     }
 
     fn report(&self, ours: &View, rests: &[RepetitionPlan]) -> Result<()> {
         let left = Vec::from_iter(rests.iter().flat_map(|rest| &rest.repetitions));
         let repeated = self.count().saturating_sub(left.len());
         eprint_line(&format!("Revocations repeated: {repeated}. Not repeated: {}.", left.len()));
+        for credential in self.spared() {
+            let owner = escape_controls(&self.owner_of(credential));
+            eprint_line(&format!("Spared: {} of {owner}.", credential.id));
+        }
         for repetition in &left {
             let reason = if repetition.lacks_account(ours) {
                 "the cluster lacks its account".to_owned()
@@ -216,14 +312,27 @@ impl<'s> SourceRevocations<'s> {
         Ok(())
     }
 
-    async fn send(&self, client: &mut AdminClient, operation: Operation) -> Result<()> {
+    /// `step` is the context of an error.
+    async fn send(
+        &self,
+        client: &mut AdminClient,
+        operation: Operation,
+        step: &'static str,
+    ) -> Result<()> {
         let command = Command { operation: Some(operation), ..Command::default() };
         let request = RepeatRevocationsRequest {
             region: String::new(),
             command: command.encode_to_vec(),
             source: self.source.clone(),
         };
-        client.root_of_trust().repeat_revocations(request).await.into_message()?;
+        let answer = client.root_of_trust().repeat_revocations(request).await;
+        if answer.as_ref().is_err_and(is_unknown_call) {
+            bail!(
+                "this node's version cannot repeat revocations, so none was repeated. Upgrade the \
+                 node first, or end the credentials of the plan with `keystead credentials revoke`"
+            );
+        }
+        answer.into_message().context(step)?;
         Ok(())
     }
 }

@@ -12,11 +12,11 @@ use keystead_admin_api::proto::SalvageKeyRequest;
 use keystead_config::SYSTEM_CONFIG;
 use keystead_lifecycle::salvage::seal_requests;
 use keystead_recovery::{History, Survey};
-use keystead_state::salvage::{Loss, repeating_command};
+use keystead_state::salvage::{Loss, repeating_command, spare_options};
 use keystead_state::{Revocation, SALVAGE_VERSION, StoredKeys, View};
 use keystead_terminal::output::{self, OutputFormat, escape_controls, print_section};
 use keystead_terminal::prompt::{confirm, eprint_line};
-use keystead_types::{KeyArn, KeyId};
+use keystead_types::{CredentialId, KeyArn, KeyId};
 use serde_json::{Value, json};
 
 use crate::recover::new_incarnation::RootKeyArguments;
@@ -41,6 +41,9 @@ pub struct SalvageArguments {
     /// End the credentials, users and persons that the source has revoked; --all does not imply this.
     #[arg(long)]
     repeat_revocations: bool,
+    /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
+    #[arg(long, value_name = "ID")]
+    spare: Vec<CredentialId>,
     /// Show the plan, and change nothing.
     #[arg(long, conflicts_with = "yes")]
     plan: bool,
@@ -76,7 +79,8 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let losses = losses_by_history.concat();
     let chosen = choose(&arguments, &losses)?;
     let revocations = others.iter().flat_map(|other| ours.revocations_in(other.view()));
-    let repeatable = SourceRevocations::find(lasting_name(&arguments.source), own, &others);
+    let source = lasting_name(&arguments.source);
+    let repeatable = SourceRevocations::find(source, own, &others, &arguments.spare)?;
     print_comparison(&arguments, &losses, &Vec::from_iter(revocations), &repeatable)?;
     for key in others.iter().flat_map(|other| ours.deletions_cancelled_in(other.view())) {
         eprint_line(&format!(
@@ -155,6 +159,7 @@ fn mention_left_revocations(arguments: &SalvageArguments, repeatable: &SourceRev
     if arguments.source_only {
         options.push("--source-only".to_owned());
     }
+    options.extend(spare_options(&arguments.spare));
     eprint_line(&format!(
         "warning: what the source has revoked may still work here. Revocations of credentials left: \
          {}. This command shows a plan, and repeats them:",
@@ -303,5 +308,5 @@ fn print_comparison(
     if arguments.repeat_revocations {
         repeatable.print_plan()?;
     }
-    Ok(())
+    repeatable.print_spared()
 }

@@ -1,11 +1,13 @@
 //! The commands that repeat the revocations of another history, and that advise an operator to do so.
 
-use keystead_types::{AccountId, CredentialKind, UnixMillis, UserId};
+use keystead_types::{AccountId, CredentialId, CredentialKind, UnixMillis, UserId};
 
-use super::{OpResult, done, kmip_clients, operators};
+use super::{OpResult, done, kmip_clients, operators, people};
 use crate::cluster_versions::REPEATED_REVOCATIONS_VERSION;
+use crate::limits::ROLES_PER_PERSON;
 use crate::model::User;
-use crate::proto::{self, CredentialLink, LinkKind, Reason, RevocationRecord};
+use crate::proto::{self, CredentialLink, LinkKind, PersonRecord, Reason, RevocationRecord};
+use crate::salvage::MAX_SPARED;
 use crate::transition::Transition;
 use crate::view::View;
 
@@ -17,7 +19,7 @@ const MAX_ADVISED_SOURCES: usize = 16;
 pub(super) fn repeat(next: &mut Transition<'_>, op: &proto::RepeatRevocations) -> OpResult {
     check_version(next.view)?;
     let is_valid = |record: &RevocationRecord| is_well_formed(next.view, record);
-    if !op.records.iter().all(is_valid) {
+    if !op.records.iter().all(is_valid) || !op.people.iter().all(|person| may_copy(op, person)) {
         return Err(Reason::Malformed.into());
     }
     for link in &op.removed {
@@ -30,7 +32,28 @@ pub(super) fn repeat(next: &mut Transition<'_>, op: &proto::RepeatRevocations) -
         withdraw_approvals(next, subject);
         next.put_revocation(merged);
     }
+    for person in &op.people {
+        copy_person(next, person);
+    }
     Ok(done())
+}
+
+fn may_copy(op: &proto::RepeatRevocations, person: &PersonRecord) -> bool {
+    let subject = Some(person.link());
+    op.records.iter().any(|record| record.subject == subject)
+        && person.role_ids.len() <= ROLES_PER_PERSON
+        && person.role_ids.iter().all(|id| id.len() <= MAX_NAME_BYTES)
+}
+
+/// Records the other history's sign-ins, so that the person can be readmitted by name.
+fn copy_person(next: &mut Transition<'_>, person: &PersonRecord) {
+    let time = UnixMillis(person.signed_in_ms).min(next.view.clock);
+    let mut sign_in = PersonRecord { role_ids: Vec::new(), ..person.clone() };
+    people::record_sign_in(next, &sign_in, time);
+    for role_id in &person.role_ids {
+        sign_in.role_ids = vec![role_id.clone()];
+        people::record_sign_in(next, &sign_in, time);
+    }
 }
 
 fn check_version(view: &View) -> Result<(), Reason> {
@@ -144,7 +167,12 @@ pub(super) fn change_advice(
     let mut sources = next.view.left_revocations().to_vec();
     sources.retain(|known| !op.removed.contains(known));
     if let Some(added) = &op.added {
-        if added.source.len() > MAX_SOURCE_BYTES || added.member.len() > MAX_NAME_BYTES {
+        let has_valid_ids = added.spared.len() <= MAX_SPARED
+            && added.spared.iter().all(|id| id.parse::<CredentialId>().is_ok());
+        if added.source.len() > MAX_SOURCE_BYTES
+            || added.member.len() > MAX_NAME_BYTES
+            || !has_valid_ids
+        {
             return Err(Reason::Malformed.into());
         }
         sources.retain(|known| {

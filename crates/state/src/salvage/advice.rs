@@ -21,6 +21,7 @@ impl LeftRevocations {
             count: count as u64,
             incarnation: other.incarnation().0,
             last_tenure: other.lineage().last_tenure().copied(),
+            spared: Vec::new(),
         }
     }
 
@@ -31,6 +32,11 @@ impl LeftRevocations {
             None => other.incarnation().0 == self.incarnation,
         }
     }
+}
+
+/// Returns the options that keep these credentials working.
+pub fn spare_options(ids: &[impl ToString]) -> Vec<String> {
+    ids.iter().flat_map(|id| ["--spare".to_owned(), id.to_string()]).collect()
 }
 
 /// Returns the line for a shell that repeats the revocations of a source.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use keystead_types::{AccountId, CredentialId, CredentialKind, UserId};
 
-use super::revocations::{Cause, Repetition, RepetitionPlan};
+use super::repetition::{Cause, Repetition};
+use super::revocations::RepetitionPlan;
 use crate::cluster_versions::{CREDENTIALS_VERSION, REPEATED_REVOCATIONS_VERSION};
 use crate::credentials::Credential;
 use crate::proto::command::Operation;
@@ -33,7 +34,7 @@ impl RepetitionPlan {
             let by_account =
                 possible.chunk_by(|one, next| one.subject.account == next.subject.account);
             let batches = by_account.flat_map(|all| all.chunks(REPETITIONS_PER_COMMAND));
-            return batches.map(exact_command).collect();
+            return batches.map(|batch| exact_command(batch, theirs)).collect();
         }
         if ours.cluster_version() < CREDENTIALS_VERSION {
             return Vec::new();
@@ -45,11 +46,13 @@ impl RepetitionPlan {
     }
 }
 
-fn exact_command(repetitions: &[&Repetition]) -> Operation {
+fn exact_command(repetitions: &[&Repetition], theirs: &View) -> Operation {
+    let persons = repetitions.iter().filter(|one| one.subject.kind() == LinkKind::Person);
     let removed = repetitions.iter().filter_map(|one| one.removed.as_ref());
     Operation::RepeatRevocations(RepeatRevocations {
         records: repetitions.iter().filter_map(|one| one.record.clone()).collect(),
         removed: removed.map(Credential::link).collect(),
+        people: persons.filter_map(|one| theirs.people.get(&one.subject).cloned()).collect(),
     })
 }
 

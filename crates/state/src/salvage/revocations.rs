@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use keystead_types::{AccountId, CredentialKind};
+use keystead_types::{AccountId, CredentialId, CredentialKind};
 
+use super::repetition::{Cause, Origins, Repetition};
+use super::sparing::Sparing;
 use crate::credentials::Credential;
 use crate::proto::{CredentialLink, LinkKind, RevocationRecord, Tenure};
 use crate::view::View;
@@ -18,28 +20,36 @@ pub struct RepetitionPlan {
     pub repetitions: Vec<Repetition>,
     /// The credentials that stay, although they stem from something that ends.
     pub kept: Vec<KeptCredential>,
+    /// What would end, if the operator had not chosen to keep it or one of its ancestors.
+    pub spared: Vec<Credential>,
+    /// The ids that the operator has chosen to keep.
+    chosen: Vec<CredentialId>,
     /// The revocations whose descendants end.
     origins: Origins,
 }
 
-#[derive(Debug, Clone)]
-pub struct Repetition {
-    pub subject: CredentialLink,
-    pub cause: Cause,
-    /// The access key, the token or the enrolment that is removed, if any.
-    pub removed: Option<Credential>,
-    /// A deletion leaves no record.
-    pub(super) record: Option<RevocationRecord>,
-}
+impl RepetitionPlan {
+    /// Returns the stored credentials that end, and the known certificates of users that do.
+    pub fn ended_credentials(&self, ours: &View, theirs: &View) -> Vec<Credential> {
+        let mut ended =
+            Vec::from_iter(self.repetitions.iter().filter_map(|one| one.removed.clone()));
+        let is_revoked_there = |credential: &Credential| {
+            let record = ours.certificate(credential.id.as_str());
+            record.is_some_and(|record| theirs.is_record_revoked(record))
+        };
+        for account in ours.accounts() {
+            let kind = Some(CredentialKind::UserCertificate);
+            let certificates = ours.credentials(Some(account.id), None, kind, None);
+            ended.extend(certificates.filter(is_revoked_there));
+        }
+        ended
+    }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
-    Revoked,
-    /// The person may sign in, but the earlier sessions must not return.
-    RevokedAndReadmitted,
-    Deleted,
-    /// The other history never had the credential, but has revoked what it stems from.
-    Descendant,
+    /// Returns the persons who cannot sign in afterwards.
+    pub fn revoked_persons(&self) -> impl Iterator<Item = &CredentialLink> {
+        let revoked = self.repetitions.iter().filter(|one| one.cause == Cause::Revoked);
+        revoked.map(|one| &one.subject).filter(|subject| subject.kind() == LinkKind::Person)
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -49,31 +59,15 @@ pub struct KeptCredential {
     pub is_in_other_history: bool,
 }
 
-/// Records by the kind and the name of their subjects.
-#[derive(Debug, Clone, Default)]
-struct Origins(BTreeMap<(LinkKind, String), Vec<RevocationRecord>>);
-
-impl Origins {
-    fn add(&mut self, subject: &CredentialLink, record: &RevocationRecord) {
-        let record = RevocationRecord { subject: Some(subject.clone()), ..record.clone() };
-        self.0.entry((subject.kind(), subject.name.clone())).or_default().push(record);
-    }
-
-    fn find(&self, link: &CredentialLink) -> Option<&RevocationRecord> {
-        let records = self.0.get(&(link.kind(), link.name.clone()))?;
-        let holds = |subject: &CredentialLink| subject.holds_in(link.account);
-        records.iter().find(|record| record.subject.as_ref().is_some_and(holds))
-    }
-
-    fn of_user(&self, account: Option<u64>, id: &str) -> Option<&RevocationRecord> {
-        self.find(&CredentialLink::new(LinkKind::User, account, id))
-    }
-}
-
 impl View {
     /// Plans how to repeat the revocations of credentials that `other` has and this state lacks.
     pub fn plan_repetition(&self, other: &Self) -> RepetitionPlan {
-        Planner::new(self, other, Origins::default()).finish()
+        self.plan_repetition_sparing(other, &[])
+    }
+
+    /// Like [`Self::plan_repetition`], but these access keys and enrolments stay with their descendants.
+    pub fn plan_repetition_sparing(&self, other: &Self, chosen: &[CredentialId]) -> RepetitionPlan {
+        Planner::new(self, other, Origins::default()).finish(chosen)
     }
 
     /// Returns what is left after `earlier` was carried out. That includes the credentials which were
@@ -83,7 +77,7 @@ impl View {
         other: &Self,
         earlier: &RepetitionPlan,
     ) -> RepetitionPlan {
-        Planner::new(self, other, earlier.origins.clone()).finish()
+        Planner::new(self, other, earlier.origins.clone()).finish(&earlier.chosen)
     }
 }
 
@@ -105,7 +99,7 @@ impl<'v> Planner<'v> {
         Self { ours, theirs, last_common, origins, found: BTreeMap::new() }
     }
 
-    fn finish(mut self) -> RepetitionPlan {
+    fn finish(mut self, chosen: &[CredentialId]) -> RepetitionPlan {
         self.add_records();
         let stored = self.access_keys_and_enrolments();
         for credential in &stored {
@@ -116,12 +110,17 @@ impl<'v> Planner<'v> {
                 self.add_descendant(credential);
             }
         }
-        let kept = stored.iter().filter_map(|credential| self.describe_if_kept(credential));
+        let sparing =
+            Sparing { ours: self.ours, theirs: self.theirs, origins: &self.origins, chosen };
+        let spared = sparing.take_from(&mut self.found);
+        let others =
+            stored.iter().filter(|credential| spared.iter().all(|it| it.id != credential.id));
+        let kept = others.filter_map(|credential| self.describe_if_kept(credential));
         let kept = kept.collect();
         let mut repetitions = Vec::from_iter(self.found.into_values());
         // After an interruption, a revocation that is here would hide its descendants from the next plan.
         repetitions.sort_by_key(|one| (one.cause != Cause::Descendant, one.subject.account));
-        RepetitionPlan { repetitions, kept, origins: self.origins }
+        RepetitionPlan { repetitions, kept, spared, chosen: chosen.to_vec(), origins: self.origins }
     }
 
     fn add_records(&mut self) {

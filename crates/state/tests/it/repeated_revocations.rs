@@ -262,6 +262,7 @@ fn a_malformed_record_changes_nothing() {
     let command = proto::RepeatRevocations {
         records: vec![proto::RevocationRecord { subject, ..Default::default() }],
         removed: vec![CredentialLink::credential(Some(OWNER), "ANN")],
+        people: Vec::new(),
     };
     let result = ours.try_at(0, &[], Operation::RepeatRevocations(command));
     assert_eq!(result, rejected(Reason::Malformed));

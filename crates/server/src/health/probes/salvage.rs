@@ -2,7 +2,7 @@
 
 use keystead_health::{Condition, Finding, Place};
 use keystead_state::proto::LeftRevocations;
-use keystead_state::salvage::repeating_command;
+use keystead_state::salvage::{repeating_command, spare_options};
 use keystead_types::Incarnation;
 
 use crate::health::facts::{Facts, privileged};
@@ -12,7 +12,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
 }
 
 fn finding(left: &LeftRevocations) -> Finding {
-    let LeftRevocations { source, member, count, incarnation, last_tenure } = left;
+    let LeftRevocations { source, member, count, incarnation, last_tenure, spared } = left;
     let cause = format!(
         "A salvage from {source:?} has left revocations of credentials, so what was revoked there \
          may work here. Revocations left: {count}."
@@ -27,5 +27,5 @@ fn finding(left: &LeftRevocations) -> Finding {
     Finding::new(Condition::RevocationsNotRepeated, cause, next)
         .with_subject(subject)
         .with_member(member)
-        .with_command(Place::Member, privileged(&repeating_command(source, &[])))
+        .with_command(Place::Member, privileged(&repeating_command(source, &spare_options(spared))))
 }
