@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_policy::{Action, action};
+use keystead_policy::{Action, NamedPrincipal, action};
 use keystead_state::proto::CredentialLink;
-use keystead_state::{Credential, CredentialStatus, View};
+use keystead_state::{Credential, CredentialStatus, Role, View};
 use keystead_types::{AccountId, CredentialKind, Principal, Region};
 
 use crate::authorise::Authoriser;
@@ -68,12 +68,26 @@ impl Ending<'_> {
 
     fn keeps_administrator_who_signs_in(&self, account: AccountId) -> bool {
         self.view.roles_of(account, None).any(|role| {
-            let mut people =
-                self.view.people().with_role(role.id.to_string()).map(|one| one.link());
-            people.any(|link| {
-                !self.persons.contains(&link) && !self.view.is_person_link_revoked(&link)
-            }) && self.is_administrator(account, &role.id.to_string())
+            let issuers = self.trusted_issuers(role);
+            let may_sign_in = |link: CredentialLink| {
+                link.issuer_and_subject().is_some_and(|(issuer, _)| issuers.contains(&issuer))
+                    && !self.persons.contains(&link)
+                    && !self.view.is_person_link_revoked(&link)
+            };
+            let role_id = role.id.to_string();
+            !issuers.is_empty()
+                && self.is_administrator(account, &role_id)
+                && self.view.people().with_role(role_id).any(|record| may_sign_in(record.link()))
         })
+    }
+
+    /// The conditions of the trust are not tested, because they need the claims of a token.
+    fn trusted_issuers(&self, role: &Role) -> Vec<&str> {
+        let providers = role.trust_policy.document.principals().filter_map(|named| match named {
+            NamedPrincipal::Federated(arn) => self.view.oidc_provider_by_arn(&arn.parse().ok()?),
+            _ => None,
+        });
+        providers.map(|provider| provider.issuer.as_str()).collect()
     }
 
     /// `owner` is the unique id of a user or a role, or empty for the root.

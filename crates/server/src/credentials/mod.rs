@@ -1,6 +1,5 @@
 //! Lists and revokes credentials of every kind, for an account's caller or for an operator.
 
-mod administrators;
 mod evidence;
 mod list;
 mod people;

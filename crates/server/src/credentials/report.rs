@@ -1,5 +1,6 @@
 //! Says what a revocation has found, and what it ends. It names only what the caller may see.
 
+use keystead_access::administrators::Ending;
 use keystead_access::sessions::is_temporary_key_of;
 use keystead_api::Error;
 use keystead_audit::Parameters;
@@ -32,6 +33,21 @@ impl Call<'_> {
         output.notes.extend(checked.map(|entry| entry.what.clone()));
         output.leaves_no_administrator = self.leaves_no_administrator(planned);
         Ok(output)
+    }
+
+    fn leaves_no_administrator(&self, planned: &Planned<'_>) -> bool {
+        let person = match &planned.target {
+            Selected::Person(person) => Some(person.link()),
+            Selected::Credential(_) | Selected::User(_) => None,
+        };
+        let ending = Ending {
+            view: self.view,
+            region: self.region.name(),
+            credentials: &planned.plan.ended,
+            persons: person.as_slice(),
+        };
+        let is_visible = |account| self.rights.is_none() || Some(account) == self.account;
+        ending.accounts_without_administrator().into_iter().any(is_visible)
     }
 
     fn describe_plan(&self, planned: &Planned<'_>) -> api::Revocation {
