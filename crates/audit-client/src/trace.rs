@@ -74,6 +74,8 @@ pub struct Trace {
     public_keys: BTreeMap<String, String>,
     /// The number of the search that has asked for each credential and public key.
     searches: BTreeMap<String, usize>,
+    /// Whether all descendants are found, and further credentials are of those who were let in.
+    follows_admitted: bool,
 }
 
 /// An access key, a session, a token or a certificate.
@@ -89,6 +91,8 @@ pub struct Credential {
     pub calls: Count,
     /// Of a KMIP client. Anybody can enrol a certificate that also serves somebody else.
     enrolled_in: Option<AccountId>,
+    /// Whether it does not descend from the leak, but from a call that the intruder's changes allowed.
+    is_admitted: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -185,6 +189,7 @@ impl Trace {
     pub fn add_admitted(&mut self, line: &str) -> Result<()> {
         let record = parse(line)?;
         let whole = serde_json::from_str(line)?;
+        self.follows_admitted = true;
         let made = made_credential(&record.event_name, &whole);
         if let Some(id) = made.filter(|id| !self.spared.contains(*id)) {
             self.add_made(&record, &whole, id, "");
@@ -200,12 +205,13 @@ impl Trace {
         all
     }
 
-    /// Returns the commands that end all credentials. The first is not always enough, because the
-    /// cluster does not know the maker of a credential from release 0.5.0.
+    /// Returns the commands that end the leaked credentials and their descendants. The first is not
+    /// always enough, because the cluster does not know the maker of a credential from release 0.5.0.
     pub fn ending_commands(&self) -> Vec<String> {
         let commands = self.credentials_in_order().into_iter().filter_map(|(name, credential)| {
             let id = self.id_of(name)?;
-            if id.is_temporary() && self.has_lasting_source(credential) {
+            if credential.is_admitted || (id.is_temporary() && self.has_lasting_source(credential))
+            {
                 return None;
             }
             let account = credential.enrolled_in.map(|account| format!(" --account {account}"));
@@ -437,7 +443,8 @@ impl Trace {
             ));
             return None;
         }
-        let new = || Credential { parent: parent.to_owned(), ..Credential::default() };
+        let is_admitted = self.follows_admitted;
+        let new = || Credential { parent: parent.to_owned(), is_admitted, ..Credential::default() };
         Some(self.credentials.entry(id.to_owned()).or_insert_with(new))
     }
 }
