@@ -426,6 +426,7 @@ def test_a_revocation_and_a_readmission_by_the_thief_are_reversed(server, thief)
         where = ["--issuer", ISSUER.url, "--endpoint-url", server.endpoint]
         output(keystead("credentials", *words, *where, env=shell))
 
+    assert signs_in(colleague)
     change(server.credentials(), "revoke", "--subject", leaver, "--yes")
     change(thief.access_key, "readmit", "--subject", leaver)
     change(thief.access_key, "revoke", "--subject", colleague, "--yes")

@@ -3,14 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_policy::{default_key_policy, matches_action};
+use keystead_policy::{NamedPrincipal, default_key_policy, matches_action};
 use keystead_types::PARTITION;
 use serde_json::{Value, json};
 
 use crate::event::{account_of, items, text};
 
-/// A statement that would have more clauses is divided only by its principals.
-const MAX_CLAUSES_OF_STATEMENT: usize = 2000;
+/// A statement whose clauses would be larger together is divided only by its principals.
+const MAX_BYTES_OF_CLAUSES: usize = 200_000;
+/// About what a clause has besides its conditions.
+const BYTES_OF_CLAUSE: usize = 100;
 const PUT_KEY_POLICY: &str = "kms:PutKeyPolicy";
 
 /// By their text, which serves to compare them.
@@ -48,7 +50,8 @@ fn clauses_of_statement(statement: &Value) -> Clauses {
     let mut lists = vec![("Principal", principals.as_slice())];
     let others = ["Action", "Resource"].map(|name| (name, items(&statement[name])));
     let count = lists.iter().chain(&others).map(|(_, list)| list.len().max(1)).product::<usize>();
-    if count <= MAX_CLAUSES_OF_STATEMENT {
+    let bytes = BYTES_OF_CLAUSE + statement["Condition"].to_string().len();
+    if count.saturating_mul(bytes) <= MAX_BYTES_OF_CLAUSES {
         lists.extend(others);
     }
     let mut clauses = vec![Value::Object(members)];
@@ -83,7 +86,15 @@ fn principals(element: &Value) -> Vec<Value> {
 
 /// Whether two policies differ only in their spelling.
 pub(crate) fn is_same(one: Option<&Value>, other: Option<&Value>) -> bool {
-    clauses(one).keys().eq(clauses(other).keys())
+    // Only this version of the language replaces variables.
+    let has_variables = |policy: Option<&Value>| {
+        policy.is_some_and(|policy| {
+            policy["Version"] == "2012-10-17" && policy.to_string().contains("${")
+        })
+    };
+    one == other
+        || (has_variables(one) == has_variables(other)
+            && clauses(one).keys().eq(clauses(other).keys()))
 }
 
 pub(crate) fn is_allow(clause: &Value) -> bool {
@@ -140,7 +151,19 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     let earlier = clauses(earlier);
     let of_intruder = clauses(Some(of_intruder));
     let now = clauses(Some(edited));
-    let added = BTreeSet::from_iter(of_intruder.keys().filter(|key| !earlier.contains_key(*key)));
+    let mut added =
+        BTreeSet::from_iter(of_intruder.keys().filter(|key| !earlier.contains_key(*key)));
+    // The editor has read an ARN where the intruder wrote a unique id, and any new one may be it.
+    let by_unique_id =
+        added.iter().filter(|key| !now.contains_key(**key)).map(|key| &of_intruder[*key]);
+    let by_unique_id =
+        by_unique_id.filter(|clause| is_unique_id(text(&clause["Principal"]["AWS"])));
+    let by_unique_id = BTreeSet::from_iter(by_unique_id.map(without_principal));
+    let new = now.iter().filter(|(key, _)| !earlier.contains_key(*key));
+    added.extend(
+        new.filter(|(_, clause)| by_unique_id.contains(&without_principal(clause)))
+            .map(|(key, _)| key),
+    );
     let is_lost = |key: &String| !of_intruder.contains_key(key) && !now.contains_key(key);
     let lost = earlier.iter().filter(|(key, _)| is_lost(key)).map(|(_, clause)| clause.clone());
     let mut lost = Vec::from_iter(lost);
@@ -155,6 +178,22 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     Some(edit(edited, |key, _| added.contains(&key.to_owned()), lost))
 }
 
+fn is_unique_id(name: &str) -> bool {
+    matches!(NamedPrincipal::parse_aws(name), Ok(NamedPrincipal::UniqueId(_)))
+}
+
+fn without_principal(clause: &Value) -> String {
+    let mut clause = clause.clone();
+    clause["Principal"].take();
+    clause.to_string()
+}
+
+/// Returns the accounts, ARNs and unique ids in the `Principal` elements of a policy.
+pub(crate) fn named_principals(policy: &Value) -> impl Iterator<Item = &str> {
+    let statements = items(&policy["Statement"]).iter();
+    statements.flat_map(|statement| items(&statement["Principal"]["AWS"])).map(text)
+}
+
 /// Returns a policy with the clauses of both.
 pub(crate) fn union(policy: Option<&Value>, other: &Value) -> Value {
     let mut added = clauses(policy);
@@ -165,6 +204,9 @@ pub(crate) fn union(policy: Option<&Value>, other: &Value) -> Value {
 
 /// Returns `policy` with the ARNs that `rename` gives to its principals. `None` removes a principal.
 pub(crate) fn with_principals(policy: &Value, rename: impl Fn(&str) -> Option<String>) -> Value {
+    if named_principals(policy).all(|name| rename(name).as_deref() == Some(name)) {
+        return policy.clone();
+    }
     let mut outdated = clauses(Some(policy));
     outdated.retain(|_, clause| {
         clause["Principal"]["AWS"].as_str().is_some_and(|arn| rename(arn).as_deref() != Some(arn))
@@ -266,6 +308,25 @@ mod tests {
         assert_eq!(merge(Some(&policy(&[allow(&[ACCOUNT])])), &of_intruder, &edited), None);
         let merged = merge(Some(&policy(&[allow(&[ACCOUNT]), deny()])), &of_intruder, &edited);
         assert!(is_same(merged.as_ref(), Some(&policy(&[allow(&["maria"]), deny()]))));
+    }
+
+    #[test]
+    fn a_unique_id_that_an_edit_has_as_an_arn_is_still_the_intruders() {
+        let earlier = policy(&[allow(&[ACCOUNT])]);
+        let of_intruder = policy(&[allow(&[ACCOUNT, "AIDAQ3EGVXKZ7NEXAMPLE"])]);
+        let edited = policy(&[allow(&[ACCOUNT, "arn:aws:iam::444455556666:user/thief"]), deny()]);
+        let merged = merge(Some(&earlier), &of_intruder, &edited);
+        assert!(is_same(merged.as_ref(), Some(&policy(&[allow(&[ACCOUNT]), deny()]))));
+    }
+
+    #[test]
+    fn the_version_of_the_language_counts_where_it_decides_on_variables() {
+        let mut denial = deny();
+        denial["Condition"] = json!({ "StringEquals": { "aws:username": "${aws:userid}" } });
+        for (statement, is_same_in_both) in [(deny(), true), (denial, false)] {
+            let older = json!({ "Version": "2008-10-17", "Statement": statement });
+            assert_eq!(is_same(Some(&older), Some(&policy(&[statement]))), is_same_in_both);
+        }
     }
 
     #[test]

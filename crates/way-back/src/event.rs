@@ -6,6 +6,8 @@ use keystead_audit_store::ChangeId;
 use keystead_types::{PARTITION, UnixMillis};
 use serde_json::Value;
 
+use crate::setting::Setting;
+
 pub(crate) struct Event {
     record: Value,
     pub seconds: u64,
@@ -111,6 +113,15 @@ impl Event {
 
     pub fn made_credential(&self) -> Option<&str> {
         made_credential(self.operation(), &self.record)
+    }
+
+    /// Returns the revocation that the person does not have who has signed in with this call.
+    pub fn signed_in_person(&self) -> Option<Setting> {
+        Some(Setting::RevokedPerson {
+            account: account_of(self.parameter("roleArn")).to_owned(),
+            issuer: self.response()["provider"].as_str()?.to_owned(),
+            subject: text(&self.response()["subjectFromWebIdentityToken"]).to_owned(),
+        })
     }
 
     /// Returns the ARNs of the call's resources that contain `kind`, such as `:key/`.

@@ -7,14 +7,16 @@ use keystead_audit_api::{Filter, Search};
 use keystead_audit_client::{SearchEnd, Transport, search};
 
 use crate::decisions;
+use crate::effects::credentials::revoked_person;
 use crate::event::Event;
 
 /// How many records of one search a replay keeps in memory.
 pub(crate) const MAX_RECORDS: usize = 100_000;
 const OPERATIONS_PER_SEARCH: usize = 100;
-const SESSION_OPERATIONS: [&str; 2] = ["AssumeRole", "AssumeRoleWithWebIdentity"];
+const SIGN_IN: &str = "AssumeRoleWithWebIdentity";
+const SESSION_OPERATIONS: [&str; 2] = ["AssumeRole", SIGN_IN];
 /// After these, the state may lack changes that the trail has.
-const ROLLBACKS: [&str; 2] = ["RestoreBackup", "RecoverCluster"];
+pub(crate) const ROLLBACKS: [&str; 2] = ["RestoreBackup", "RecoverCluster"];
 
 #[derive(Default)]
 pub(crate) struct History {
@@ -25,6 +27,8 @@ pub(crate) struct History {
     /// Whether the trail lacks no earlier change either.
     pub is_whole: bool,
     pub lacks_sessions: bool,
+    /// Whether the trail shows a restore or a recovery since the intruder's first change.
+    pub is_rolled_back: bool,
 }
 
 impl History {
@@ -42,6 +46,7 @@ impl History {
         }
         events.retain(|event| Some(event.seconds) > cut_at);
         let end = add_calls(trail, &SESSION_OPERATIONS, Some(first_change), &mut events).await?;
+        add_earlier_sign_ins(trail, first_change, &mut events).await?;
         let is_rolled_back = events
             .iter()
             .any(|event| event.seconds >= first_change && ROLLBACKS.contains(&event.operation()));
@@ -50,7 +55,42 @@ impl History {
             is_reliable: end.coverage.is_whole() && cut_at < Some(first_change) && !is_rolled_back,
             is_whole,
             lacks_sessions: end.has_more,
+            is_rolled_back,
         })
+    }
+}
+
+/// Adds the sign-ins of the people whose revocations do not tell whether they were revoked already.
+async fn add_earlier_sign_ins(
+    trail: &mut impl Transport,
+    first_change: u64,
+    events: &mut Vec<Event>,
+) -> Result<()> {
+    let undecided = events
+        .iter()
+        .filter(|event| event.seconds >= first_change && event.response()["wasRevoked"].is_null());
+    let people = BTreeSet::from_iter(undecided.filter_map(revoked_person));
+    if people.is_empty() {
+        return Ok(());
+    }
+    let calls =
+        Search { filter: successful(&[SIGN_IN]), until: Some(first_change), ..Search::default() };
+    let add = |line: &str| {
+        let event = Event::parse(line)?;
+        if event.signed_in_person().is_some_and(|person| people.contains(&person)) {
+            events.push(event);
+        }
+        Ok(())
+    };
+    search(trail, calls, MAX_RECORDS, add).await?;
+    Ok(())
+}
+
+fn successful(operations: &[&str]) -> Filter {
+    Filter {
+        operations: operations.iter().copied().map(str::to_owned).collect(),
+        result: Some("Success".to_owned()),
+        ..Filter::default()
     }
 }
 
@@ -61,11 +101,7 @@ async fn add_calls(
     since: Option<u64>,
     events: &mut Vec<Event>,
 ) -> Result<SearchEnd> {
-    let filter = Filter {
-        operations: operations.iter().copied().map(str::to_owned).collect(),
-        result: Some("Success".to_owned()),
-        ..Filter::default()
-    };
+    let filter = successful(operations);
     let calls = Search { filter, since, oldest_first: since.is_some(), ..Search::default() };
     let add = |line: &str| {
         events.extend(Some(Event::parse(line)?).filter(Event::has_effect));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::documents;
-use crate::event::{account_of, text};
+use crate::event::{account_of, name_of, text};
 use crate::setting::{Entity, IamPart, KeyPart, Kind, Name, Setting};
 
 #[derive(Debug, Clone, Default)]
@@ -22,6 +22,25 @@ pub(crate) struct Entry {
     pub last_change: usize,
     /// The intruder's value that the last change has replaced.
     pub replaced: Option<Value>,
+    /// The place and the value of the intruder's last change that had an effect. It stays after a
+    /// repair, which a restore can lose.
+    pub harm: Option<(usize, Option<Value>)>,
+}
+
+/// One of the two values of an entry.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Version {
+    Present,
+    Wanted,
+}
+
+impl Version {
+    pub fn of(self, entry: &Entry) -> Option<&Value> {
+        match self {
+            Self::Present => entry.present.as_ref(),
+            Self::Wanted => entry.wanted.as_ref(),
+        }
+    }
 }
 
 impl Entry {
@@ -31,6 +50,18 @@ impl Entry {
 
     pub fn differs(&self) -> bool {
         self.is_of_intruder() && self.present != self.wanted
+    }
+
+    pub fn may_differ(&self) -> bool {
+        self.differs() || (self.is_of_intruder() && !self.is_known)
+    }
+
+    /// Takes the intruder's value for the present one again, if somebody had replaced it.
+    pub fn lose_repair(&mut self) {
+        if let Some((place, value)) = self.harm.clone().filter(|_| !self.differs()) {
+            self.changes = vec![place];
+            self.present = value;
+        }
     }
 }
 
@@ -44,6 +75,13 @@ pub(crate) struct Ledger {
     /// The place of the change that is being replayed, and whether it is the intruder's.
     place: usize,
     pub is_intruder: bool,
+    /// The ids that the revocations of each person and credential have spared, unless the intruder
+    /// made them.
+    pub spared: BTreeMap<Setting, BTreeSet<String>>,
+    /// The people of whom the trail proves that they are not revoked.
+    pub admitted_people: BTreeSet<Setting>,
+    /// The ARNs of users and roles, by their unique ids.
+    pub arns: BTreeMap<String, String>,
 }
 
 impl Ledger {
@@ -84,6 +122,20 @@ impl Ledger {
         following.take_while(move |(setting, _)| setting.owner() == owner)
     }
 
+    /// Returns the names and the entries of an account's aliases.
+    pub fn aliases_of<'a>(
+        &'a self,
+        account: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a Entry)> {
+        let first = Setting::Alias { account: account.to_owned(), name: String::new() };
+        self.entries.range(first..).map_while(move |(setting, entry)| match setting {
+            Setting::Alias { account: owner, name } if owner == account => {
+                Some((name.as_str(), entry))
+            }
+            _ => None,
+        })
+    }
+
     /// Returns the entity that has this name now.
     pub fn entity(&self, account: &str, kind: Kind, name: &str) -> Entity {
         let name = Name(name.to_owned());
@@ -94,6 +146,15 @@ impl Ledger {
     /// Returns the managed policy or the provider with this ARN.
     pub fn entity_by_arn(&self, kind: Kind, arn: &str) -> Entity {
         self.entity(account_of(arn), kind, arn)
+    }
+
+    /// Whether this is the ARN of a user or a role, with its present name or its first one.
+    pub fn is_arn_of(&self, arn: &str, entity: &Entity) -> bool {
+        let name = name_of(arn);
+        let is_first_name = entity.number == 0 && entity.name.0.eq_ignore_ascii_case(name);
+        Kind::of_principal(arn) == Some(entity.kind)
+            && account_of(arn) == entity.account
+            && (is_first_name || self.entity(&entity.account, entity.kind, name) == *entity)
     }
 
     pub fn present_name(&self, entity: &Entity) -> String {
@@ -174,12 +235,23 @@ impl Ledger {
             if !entry.is_known {
                 entry.wanted = without_intruder(&setting, value.as_ref());
             }
+            if value != entry.wanted {
+                entry.harm = Some((self.place, value.clone()));
+            }
             entry.present = value;
             return;
         }
         let is_edit = setting.is_document() && entry.differs();
         let merged = value.as_ref().filter(|_| is_edit).and_then(|edited| {
-            documents::merge(entry.wanted.as_ref(), entry.present.as_ref()?, edited)
+            // The editor has read the policy with ARNs in place of unique ids.
+            let arn_of =
+                |name: &str| Some(self.arns.get(name).map_or(name, String::as_str).to_owned());
+            let of_intruder = documents::with_principals(entry.present.as_ref()?, arn_of);
+            documents::merge(
+                entry.wanted.as_ref(),
+                &of_intruder,
+                &documents::with_principals(edited, arn_of),
+            )
         });
         entry.replaced = entry.present.take().filter(|_| is_edit);
         entry.was_edited = merged.is_some();

@@ -12,12 +12,14 @@ mod decisions;
 mod documents;
 mod effects;
 mod event;
+mod facts;
 mod history;
 mod ledger;
 mod present;
 mod replay;
 mod rights;
 mod setting;
+mod statements;
 mod undo;
 
 pub use present::PresentState;

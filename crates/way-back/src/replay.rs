@@ -10,10 +10,11 @@ use crate::admission;
 use crate::decisions::{self, Decision};
 use crate::effects;
 use crate::event::{Event, region_of, text};
-use crate::history::{History, MAX_RECORDS};
-use crate::ledger::Ledger;
+use crate::history::{History, MAX_RECORDS, ROLLBACKS};
+use crate::ledger::{Entry, Ledger};
 use crate::rights::Rights;
 use crate::setting::{KeyPart, Setting};
+use crate::statements::Compiled;
 
 /// How often the replay is repeated because somebody who was let in has let in others.
 const MAX_ROUNDS: usize = 20;
@@ -83,7 +84,17 @@ impl Findings {
         self.leaked = trace.credentials.keys().cloned().collect();
         self.spared.clone_from(&trace.spared);
         let mut has_begun = false;
+        let mut compiled = Compiled::default();
         for (place, event) in self.history.events.iter().enumerate() {
+            let is_rollback = ROLLBACKS.contains(&event.operation());
+            if is_rollback {
+                self.ledger.entries.values_mut().for_each(Entry::lose_repair);
+            }
+            // After each of these, somebody may be revoked without a record.
+            if is_rollback || event.operation() == "RepeatRevocations" || !self.history.is_whole {
+                self.ledger.admitted_people.clear();
+            }
+            self.ledger.admitted_people.extend(event.signed_in_person());
             let signer = text(&event.identity()["accessKeyId"]);
             let made = event.made_credential().and_then(|id| trace.credentials.get(id));
             let is_traced_session = event.is_session()
@@ -95,7 +106,9 @@ impl Findings {
             let is_traced = traced.contains(event.shared_id());
             has_begun |= is_traced;
             let rights = match has_begun && !is_traced {
-                true => admission::rights_of(event, &self.ledger, &self.history.events),
+                true => {
+                    admission::rights_of(event, &self.ledger, &self.history.events, &mut compiled)
+                }
                 false => Rights::Own,
             };
             match rights {
@@ -123,7 +136,8 @@ impl Findings {
         let admitted = BTreeSet::from_iter(admitted).into_iter().map(|caller| {
             format!(
                 "Their changes have let in {caller}. What that caller did with this access counts \
-                 as theirs, but the caller's own credentials are not ended."
+                 as theirs, and only the way back ends the credentials that it got. The caller's own \
+                 credentials are not ended."
             )
         });
         let doubtful = self.doubtful_callers.iter().map(|caller| {
@@ -132,11 +146,22 @@ impl Findings {
                  stay, so check them with `keystead audit search --principal`."
             )
         });
-        admitted.chain(doubtful).collect()
+        let is_repaired = |entry: &Entry| entry.harm.is_some() && !entry.differs();
+        let may_hide_restore = !self.history.is_reliable
+            && !self.history.is_rolled_back
+            && self.ledger.entries.values().any(is_repaired);
+        let restore = may_hide_restore.then(|| {
+            "The trail has gaps, in which a restore may have brought back changes that were undone. \
+             That was checked only for the keys, users, groups and roles that you may read."
+                .to_owned()
+        });
+        admitted.chain(doubtful).chain(restore).collect()
     }
 
+    /// Returns the settings that the intruder has ever changed.
     fn changed_settings(&self) -> impl Iterator<Item = &Setting> {
-        let changed = self.ledger.entries.iter().filter(|(_, entry)| entry.is_of_intruder());
+        let entries = self.ledger.entries.iter();
+        let changed = entries.filter(|(_, entry)| entry.is_of_intruder() || entry.harm.is_some());
         changed.map(|(setting, _)| setting)
     }
 
@@ -147,7 +172,9 @@ impl Findings {
             match setting {
                 Setting::Key(key, _) => _ = keys.insert(key.as_str()),
                 Setting::Alias { .. } => {
-                    let targets = [self.ledger.present(setting), self.ledger.wanted(setting)];
+                    let entry = &self.ledger.entries[setting];
+                    let harm = entry.harm.as_ref().and_then(|(_, target)| target.as_ref());
+                    let targets = [entry.present.as_ref(), entry.wanted.as_ref(), harm];
                     keys.extend(targets.into_iter().flatten().map(text));
                 }
                 _ => {}

@@ -67,22 +67,54 @@ fn person(event: &Event) -> Setting {
     }
 }
 
+pub(crate) fn revoked_person(event: &Event) -> Option<Setting> {
+    let parameters = event.parameters();
+    let is_of_person = parameters["subject"].is_string() || parameters["person"].is_string();
+    (event.operation() == "RevokeCredentials" && is_of_person).then(|| person(event))
+}
+
 pub(crate) fn revoke(event: &Event, ledger: &mut Ledger) {
     let parameters = event.parameters();
-    if parameters["subject"].is_string() || parameters["person"].is_string() {
-        ledger.add(person(event), true);
+    let id = parameters["credentialId"].as_str();
+    let person = revoked_person(event);
+    let target = person.clone().or(id.map(|id| Setting::Credential(id.to_owned())));
+    if let Some(target) = target.filter(|_| !ledger.is_intruder) {
+        let spared = items(&parameters["spare"]).iter().map(|id| text(id).to_owned());
+        ledger.spared.entry(target).or_default().extend(spared);
     }
-    for id in items(&event.response()["ended"]) {
-        end(ledger, event.account(), text(id));
+    if let Some(person) = person {
+        revoke_person(event, person, ledger);
     }
-    let Some(id) = parameters["credentialId"].as_str() else { return };
-    if parameters["withDescendants"] == true || !id.starts_with("ASIA") {
+    // What a session has made still needs the command that ends the session with its descendants.
+    let leaves_descendants = id.is_some() && parameters["withDescendants"] != true;
+    for ended in items(&event.response()["ended"]).iter().map(text) {
+        let is_of_intruder = ledger.is_made_by_intruder(&Setting::Credential(ended.to_owned()));
+        if !(leaves_descendants && ended.starts_with("ASIA") && is_of_intruder) {
+            end(ledger, event.account(), ended);
+        }
+    }
+    if let Some(id) = id.filter(|id| !leaves_descendants || !id.starts_with("ASIA")) {
         end(ledger, event.account(), id);
     }
+}
+
+/// A revocation also succeeds for a person who is revoked already.
+fn revoke_person(event: &Event, person: Setting, ledger: &mut Ledger) {
+    let is_admitted = ledger.admitted_people.remove(&person);
+    let was_revoked = event.response()["wasRevoked"].as_bool().or(is_admitted.then_some(false));
+    match (was_revoked, ledger.entries.get_mut(&person)) {
+        (Some(was_revoked), _) => ledger.reveal(person.clone(), was_revoked.then_some(true.into())),
+        (None, Some(entry)) if !entry.is_of_intruder() && entry.present.is_none() => {
+            entry.is_known = false;
+        }
+        (None, _) => {}
+    }
+    ledger.set(person, true);
 }
 
 pub(crate) fn readmit(event: &Event, ledger: &mut Ledger) {
     // Only a revoked person can be readmitted.
     ledger.reveal(person(event), Some(true.into()));
     ledger.write(person(event), None);
+    ledger.admitted_people.insert(person(event));
 }

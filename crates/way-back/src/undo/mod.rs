@@ -7,6 +7,7 @@ mod others;
 use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_audit_client::Trace;
+use serde_json::Value;
 
 use crate::command::Command;
 use crate::event::{account_of, region_of};
@@ -122,6 +123,7 @@ impl Findings {
         present: &PresentState,
         names_region: bool,
     ) -> Vec<Step> {
+        self.find_lost_repairs(present);
         let checks = self.apply(present);
         checks.keys().for_each(|setting| self.update_principals(setting));
         let mut steps = Vec::new();
@@ -145,6 +147,31 @@ impl Findings {
         steps.sort_by_key(|(phase, place, _)| (*phase, *place));
         let steps = steps.into_iter().map(|(_, _, step)| step);
         steps.chain(self.steps_of_unknown_changes(trace)).collect()
+    }
+
+    /// Finds the intruder's values that are back, although the trail shows no restore. An account
+    /// does not see the records of operators.
+    fn find_lost_repairs(&mut self, present: &PresentState) {
+        let mut lost = Vec::new();
+        for (setting, entry) in &self.ledger.entries {
+            let Some((_, harm)) = entry.harm.as_ref().filter(|_| !entry.differs()) else {
+                continue;
+            };
+            let assumed = Entry { present: harm.clone(), ..entry.clone() };
+            let value = present.value(setting, &assumed, &self.ledger);
+            // The state does not tell who has created what exists.
+            let is_ambiguous = setting.owner().as_ref() == Some(setting)
+                && harm.is_some()
+                && entry.wanted.is_some();
+            if !is_ambiguous
+                && value.is_some_and(|value| is_same(setting, value.as_ref(), harm.as_ref()))
+            {
+                lost.push(setting.clone());
+            }
+        }
+        for setting in lost {
+            self.ledger.entries.entry(setting).or_default().lose_repair();
+        }
     }
 
     /// Takes over the present values. Returns the intruder's settings, and how each was checked.
@@ -249,13 +276,14 @@ impl Findings {
     }
 }
 
+fn is_same(setting: &Setting, one: Option<&Value>, other: Option<&Value>) -> bool {
+    if setting.is_document() { documents::is_same(one, other) } else { one == other }
+}
+
 /// Returns `None` if nothing is left of the intruder's change.
 fn remedy(setting: &Setting, case: Case<'_>) -> Option<Remedy> {
     let entry = case.entry;
-    let is_unchanged = match setting.is_document() {
-        true => documents::is_same(entry.present.as_ref(), entry.wanted.as_ref()),
-        false => entry.present == entry.wanted,
-    };
+    let is_unchanged = is_same(setting, entry.present.as_ref(), entry.wanted.as_ref());
     if matches!(setting, Setting::Key(key, _) if case.present.lacks_key(key))
         && setting.owner().as_ref() != Some(setting)
     {
@@ -275,7 +303,7 @@ fn remedy(setting: &Setting, case: Case<'_>) -> Option<Remedy> {
             others::of_enrolment(account, fingerprint, case)
         }
         Setting::RevokedPerson { account, issuer, subject } => {
-            others::of_person(account, issuer, subject, case)
+            others::of_person(setting, account, issuer, subject, case)
         }
         Setting::Switch(switch, name) => others::of_switch(*switch, name, case),
     }?;

@@ -1,29 +1,42 @@
 //! The way back for credentials, people, and the switches of operators.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 
 use super::{Case, NO_EARLIER_VALUE, Phase, Remedy};
 use crate::command::Command;
 use crate::event::text;
-use crate::setting::Switch;
+use crate::setting::{Setting, Switch};
 
 const REVOKE: &str = "credentials revoke --with-descendants --yes";
+/// With --if-exists, a spared credential need not stem from the target.
+const REVOKE_IF_EXISTS: &str = "credentials revoke --with-descendants --if-exists --yes";
+
+/// Returns what a revocation of `target` must leave working: what the trace spares, and what the
+/// earlier revocations of that target have spared, unless it has leaked.
+fn spared<'a>(target: &Setting, case: Case<'a>) -> BTreeSet<&'a String> {
+    let earlier = case.ledger.spared.get(target).into_iter().flatten();
+    earlier.filter(|id| !case.findings.leaked.contains(*id)).chain(&case.findings.spared).collect()
+}
+
+fn sparing(revoke: Command, spared: &BTreeSet<&String>) -> Command {
+    spared.iter().fold(revoke, |command, id| command.with("spare", id))
+}
 
 pub(super) fn of_credential(id: &str, case: Case<'_>) -> Option<Remedy> {
     let present = case.entry.present.as_ref().map(text);
+    let spared = spared(&Setting::Credential(id.to_owned()), case);
     let words = match (present, case.entry.wanted.as_ref().map(text)) {
         (None, _) => {
             let reason = format!("{id} has ended for good. Its holder needs a new credential.");
             return Some(Remedy::none(reason));
         }
         (_, None) if case.findings.spared.contains(id) => return None,
-        (_, None) if id.starts_with("ASIA") && case.findings.spared.is_empty() => REVOKE,
-        // Another step may have ended it already, and a spared credential need not stem from it.
+        (_, None) if id.starts_with("ASIA") && spared.is_empty() => REVOKE,
+        // Another step may have ended it already.
         (_, None) => {
-            let revoke =
-                Command::keystead("credentials revoke --with-descendants --if-exists --yes", &[id]);
-            let spared = case.findings.spared.iter();
-            let revoke = spared.fold(revoke, |command, id| command.with("spare", id));
+            let revoke = sparing(Command::keystead(REVOKE_IF_EXISTS, &[id]), &spared);
             return Some(Remedy::run(Phase::Credentials, [revoke]));
         }
         (_, Some("Active")) if case.findings.leaked.contains(id) => return None,
@@ -39,7 +52,10 @@ pub(super) fn of_credential(id: &str, case: Case<'_>) -> Option<Remedy> {
 pub(super) fn of_enrolment(account: &str, fingerprint: &str, case: Case<'_>) -> Option<Remedy> {
     let mut commands = Vec::new();
     if case.entry.present.is_some() {
-        commands.push(Command::keystead(REVOKE, &[fingerprint]).with("account", account));
+        let spared = spared(&Setting::Credential(fingerprint.to_owned()), case);
+        let words = if spared.is_empty() { REVOKE } else { REVOKE_IF_EXISTS };
+        let revoke = Command::keystead(words, &[fingerprint]).with("account", account);
+        commands.push(sparing(revoke, &spared));
     }
     let Some(client) = &case.entry.wanted else {
         return Some(Remedy::run(Phase::Credentials, commands));
@@ -59,17 +75,34 @@ pub(super) fn of_enrolment(account: &str, fingerprint: &str, case: Case<'_>) -> 
 }
 
 pub(super) fn of_person(
+    person: &Setting,
     account: &str,
     issuer: &str,
     subject: &str,
     case: Case<'_>,
 ) -> Option<Remedy> {
-    let (phase, words) = match case.entry.wanted {
-        Some(_) => (Phase::Credentials, "credentials revoke --yes"),
-        None => (Phase::Clients, "credentials readmit"),
+    let command = |words: &'static str| {
+        let command = Command::keystead(words, &[]).with("issuer", issuer);
+        command.with("subject", subject).with("account", account)
     };
-    let command = Command::keystead(words, &[]).with("issuer", issuer).with("subject", subject);
-    Some(Remedy::run(phase, [command.with("account", account)]))
+    if !case.entry.is_known {
+        return Some(Remedy::none(format!(
+            "It is unknown whether the subject {subject} of {issuer} was revoked before. If that \
+             person should have access, run `keystead credentials readmit`."
+        )));
+    }
+    if case.entry.wanted.is_none() {
+        return Some(Remedy::run(Phase::Clients, [command("credentials readmit")]));
+    }
+    let spared = spared(person, case);
+    let words = match spared.is_empty() {
+        true => "credentials revoke --yes",
+        false => "credentials revoke --if-exists --yes",
+    };
+    let note = "The trail lacks the first revocation of this person, and so what it has spared. \
+                First run this with --plan in place of --yes, and add --spare for what must stay.";
+    let remedy = Remedy::run(Phase::Credentials, [sparing(command(words), &spared)]);
+    Some(remedy.note_if(!case.ledger.spared.contains_key(person), note))
 }
 
 pub(super) fn of_switch(switch: Switch, name: &str, case: Case<'_>) -> Option<Remedy> {
