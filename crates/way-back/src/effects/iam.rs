@@ -49,6 +49,11 @@ pub(crate) fn create(event: &Event, ledger: &mut Ledger) {
     if matches!(entity.kind, Kind::User | Kind::Group | Kind::Role) {
         ledger.set(entity.part(IamPart::Path), parameters["path"].as_str().unwrap_or("/"));
     }
+    for (member, id) in [("user", "userId"), ("role", "roleId")] {
+        let made = &event.response()[member];
+        let known = made[id].as_str().zip(made["arn"].as_str());
+        ledger.arns.extend(known.map(|(id, arn)| (id.to_owned(), arn.to_owned())));
+    }
     if entity.kind == Kind::Role {
         ledger.set(entity.part(IamPart::Description), "");
         ledger.set(entity.part(IamPart::MaxSessionDuration), DEFAULT_SESSION_SECONDS);
@@ -73,7 +78,30 @@ pub(crate) fn create(event: &Event, ledger: &mut Ledger) {
 }
 
 pub(crate) fn delete(event: &Event, ledger: &mut Ledger) {
-    ledger.delete(subject(event, ledger).part(IamPart::Existence));
+    let entity = subject(event, ledger);
+    let existence = entity.part(IamPart::Existence);
+    let is_loss = ledger.is_intruder && !ledger.is_made_by_intruder(&existence);
+    ledger.delete(existence);
+    if is_loss && matches!(entity.kind, Kind::User | Kind::Role) {
+        remove_from_policies(&entity, ledger);
+    }
+}
+
+/// Key policies and trust policies keep the unique id, which a successor with the same name lacks.
+fn remove_from_policies(entity: &Entity, ledger: &mut Ledger) {
+    let mut changed = Vec::new();
+    for (setting, entry) in &ledger.entries {
+        let Some(policy) = entry.present.as_ref().filter(|_| setting.is_document()) else {
+            continue;
+        };
+        if documents::named_principals(policy).any(|arn| ledger.is_arn_of(arn, entity)) {
+            let remaining = |arn: &str| (!ledger.is_arn_of(arn, entity)).then(|| arn.to_owned());
+            changed.push((setting.clone(), documents::with_principals(policy, remaining)));
+        }
+    }
+    for (setting, policy) in changed {
+        ledger.set(setting, policy);
+    }
 }
 
 /// Handles UpdateUser, UpdateGroup, UpdateRole and UpdateRoleDescription.

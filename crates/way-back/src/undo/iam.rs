@@ -7,7 +7,7 @@ use crate::command::{Command, policy_text};
 use crate::documents::{self, has_statements};
 use crate::event::{account_of, name_of, text};
 use crate::ledger::{Entry, Ledger};
-use crate::setting::{Entity, IamPart, Kind, Name, Setting};
+use crate::setting::{Entity, IamPart, KeyPart, Kind, Name, Setting};
 
 /// Returns a call of IAM for an entity. A `*` in `operation` stands for its kind.
 fn call(entity: &Entity, ledger: &Ledger, operation: &str, mut input: Value) -> Command {
@@ -158,12 +158,27 @@ fn is_lost(entity: &Entity, ledger: &Ledger) -> bool {
     })
 }
 
+fn note_on_new_id(entity: &Entity, ledger: &Ledger) -> String {
+    let mut note =
+        "A new user or role has a new unique id. Other steps put the key policies and trust \
+                    policies again that name it in this trail. Check older ones and those of other \
+                    accounts yourself, and give a user new credentials."
+            .to_owned();
+    for (setting, entry) in &ledger.entries {
+        if let (Setting::Key(key, KeyPart::Grant(id)), Some(grant)) = (setting, &entry.wanted)
+            && ledger.is_arn_of(text(&grant["granteePrincipal"]), entity)
+        {
+            note.push_str(&format!(" Create the grant {id} on {key} again."));
+        }
+    }
+    note
+}
+
 fn of_existence(entity: &Entity, case: Case<'_>) -> Remedy {
     let ledger = case.ledger;
     let name = ledger.present_name(entity);
-    let new_id = "A new user or role has a new unique id. Put the key policies, trust policies and \
-                  grants that named the old one again, and give a user new credentials.";
     if case.entry.wanted.is_some() {
+        let new_id = &note_on_new_id(entity, ledger);
         let has_id = matches!(entity.kind, Kind::User | Kind::Role);
         return match (&case.entry.present, can_create(entity, ledger)) {
             (Some(_), _) => Remedy::none(format!("{name} was deleted and created again. {new_id}")),
