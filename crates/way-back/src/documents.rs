@@ -178,6 +178,12 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     Some(edit(edited, |key, _| added.contains(&key.to_owned()), lost))
 }
 
+/// Returns `earlier` without the Allows that `later` lacks.
+pub(crate) fn without_lost_allows(earlier: &Value, later: &Value) -> Value {
+    let kept = clauses(Some(later));
+    edit(earlier, |key, clause| is_allow(clause) && !kept.contains_key(key), Vec::new())
+}
+
 fn is_unique_id(name: &str) -> bool {
     matches!(NamedPrincipal::parse_aws(name), Ok(NamedPrincipal::UniqueId(_)))
 }

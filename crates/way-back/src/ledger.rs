@@ -18,6 +18,8 @@ pub(crate) struct Entry {
     pub changes: Vec<usize>,
     /// Whether somebody else has edited the intruder's value.
     pub was_edited: bool,
+    /// Whether `wanted` may have parts from an author who was revoked, and so may be the intruder too.
+    pub is_doubtful: bool,
     /// The place of the last change, whoever made it.
     pub last_change: usize,
     /// The intruder's value that the last change has replaced.
@@ -75,6 +77,7 @@ pub(crate) struct Ledger {
     /// The place of the change that is being replayed, and whether it is the intruder's.
     place: usize,
     pub is_intruder: bool,
+    is_author_revoked: bool,
     /// The ids that the revocations of each person and credential have spared, unless the intruder
     /// made them.
     pub spared: BTreeMap<Setting, BTreeSet<String>>,
@@ -85,7 +88,8 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    pub fn begin_change(&mut self, place: usize, is_intruder: bool) {
+    pub fn begin_change(&mut self, place: usize, is_intruder: bool, is_author_revoked: bool) {
+        self.is_author_revoked = is_author_revoked;
         self.place = place;
         self.is_intruder = is_intruder;
     }
@@ -241,14 +245,20 @@ impl Ledger {
             entry.present = value;
             return;
         }
+        entry.is_doubtful |= self.is_author_revoked;
         let is_edit = setting.is_document() && entry.differs();
         let merged = value.as_ref().filter(|_| is_edit).and_then(|edited| {
             // The editor has read the policy with ARNs in place of unique ids.
             let arn_of =
                 |name: &str| Some(self.arns.get(name).map_or(name, String::as_str).to_owned());
             let of_intruder = documents::with_principals(entry.present.as_ref()?, arn_of);
+            // The editor may have left out a doubtful Allow on purpose.
+            let earlier = entry.wanted.as_ref().map(|wanted| match entry.is_doubtful {
+                true => documents::without_lost_allows(wanted, &of_intruder),
+                false => wanted.clone(),
+            });
             documents::merge(
-                entry.wanted.as_ref(),
+                earlier.as_ref(),
                 &of_intruder,
                 &documents::with_principals(edited, arn_of),
             )

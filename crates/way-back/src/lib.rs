@@ -17,6 +17,7 @@ mod history;
 mod ledger;
 mod present;
 mod replay;
+mod revoked_authors;
 mod rights;
 mod setting;
 mod statements;

@@ -12,6 +12,7 @@ use crate::effects;
 use crate::event::{Event, region_of, text};
 use crate::history::{History, MAX_RECORDS, ROLLBACKS};
 use crate::ledger::{Entry, Ledger};
+use crate::revoked_authors::RevokedAuthors;
 use crate::rights::Rights;
 use crate::setting::{KeyPart, Setting};
 use crate::statements::Compiled;
@@ -83,6 +84,7 @@ impl Findings {
             BTreeSet::from_iter(trace.changes.iter().map(|change| change.event_id.as_str()));
         self.leaked = trace.credentials.keys().cloned().collect();
         self.spared.clone_from(&trace.spared);
+        let revoked = RevokedAuthors::new(&self.history.events, &traced, &self.leaked);
         let mut has_begun = false;
         let mut compiled = Compiled::default();
         for (place, event) in self.history.events.iter().enumerate() {
@@ -117,7 +119,7 @@ impl Findings {
                 Rights::Own => {}
             }
             let is_intruder = is_traced || rights == Rights::OfIntruder;
-            self.ledger.begin_change(place, is_intruder);
+            self.ledger.begin_change(place, is_intruder, revoked.include(event, place));
             match decisions::of_operation(event.operation()) {
                 Some(Decision::Writes(write)) => write(event, &mut self.ledger),
                 Some(Decision::NoCommand(reason)) if is_intruder => {

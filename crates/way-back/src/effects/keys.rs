@@ -154,11 +154,15 @@ pub(crate) fn change_alias(event: &Event, ledger: &mut Ledger) {
 /// alias's own key, they can still decrypt that data.
 fn inherit_policy(ledger: &mut Ledger, key: &str, earlier_key: &str) {
     let policy = ledger.wanted(&KeyPart::Policy.of(earlier_key)).cloned();
+    let is_doubtful = [KeyPart::Policy, KeyPart::Existence].into_iter().any(|part| {
+        ledger.entries.get(&part.of(earlier_key)).is_some_and(|entry| entry.is_doubtful)
+    });
     let is_trap = ledger.is_intruder && ledger.is_made_by_intruder(&KeyPart::Existence.of(key));
     if let Some(policy) = policy.filter(|policy| is_trap && policy.is_object())
         && let Some(entry) = ledger.entries.get_mut(&KeyPart::Policy.of(key))
     {
         entry.wanted = Some(documents::union(entry.wanted.as_ref(), &policy));
+        entry.is_doubtful |= is_doubtful;
     }
 }
 

@@ -322,11 +322,14 @@ fn remedy(setting: &Setting, case: Case<'_>) -> Option<Remedy> {
         }
     };
     let edited = "Somebody else has edited this policy since. This keeps that edit.";
+    let doubtful = "A credential that was revoked since has set an earlier value. If that was the \
+                    intruder too, trace that credential first.";
     let gap = "The trail has gaps, in which somebody may have set a newer value than this one.";
     Some(
         remedy
             .note_if(!entry.is_known, unknown)
             .note_if(entry.was_edited, edited)
+            .note_if(entry.is_doubtful, doubtful)
             .note_if(restores_value && !case.findings.history.is_whole, gap),
     )
 }
