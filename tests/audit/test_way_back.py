@@ -489,23 +489,3 @@ def test_a_primary_that_the_thief_has_moved_returns():
         regions.await_agreement(clients, [key])
         assert regions.relatives(clients[0], key)[0] == "PRIMARY"
         assert commands_of(trace(here, thief)) == []
-
-
-def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
-    key, clerk = new_key(server), new_user(server)
-    session = keys_of(thief.client("sts").get_session_token())
-    of_root = statement()
-    versions = [
-        (thief.access_key, [statement(Principal={"AWS": clerk.arn}, Action="kms:Encrypt")]),
-        (session, []),
-    ]
-    for credentials, added in versions:
-        server.client(credentials=credentials).put_key_policy(
-            KeyId=key, Policy=text(of_root, *added)
-        )
-    go_back(server, thief)
-    server.client().put_key_policy(KeyId=key, Policy=text(of_root))
-    narrow = json.loads(output(server.run("audit", "trace", session[0], "--output", "json")))
-    for line in commands_of(narrow):
-        run_line(server, line)
-    assert not encrypts(server, clerk.access_key, key)

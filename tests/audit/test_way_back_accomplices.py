@@ -233,3 +233,23 @@ def test_a_large_policy_does_not_slow_down_each_later_event(server, thief):
     for number in range(50):
         kms.tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": str(number)}])
     assert seconds_of_trace() < alone + 1
+
+
+def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
+    key, clerk = new_key(server), new_user(server)
+    session = keys_of(thief.client("sts").get_session_token())
+    of_root = statement()
+    versions = [
+        (thief.access_key, [statement(Principal={"AWS": clerk.arn}, Action="kms:Encrypt")]),
+        (session, []),
+    ]
+    for credentials, added in versions:
+        server.client(credentials=credentials).put_key_policy(
+            KeyId=key, Policy=text(of_root, *added)
+        )
+    go_back(server, thief)
+    server.client().put_key_policy(KeyId=key, Policy=text(of_root))
+    narrow = json.loads(output(server.run("audit", "trace", session[0], "--output", "json")))
+    for line in commands_of(narrow):
+        run_line(server, line)
+    assert not encrypts(server, clerk.access_key, key)

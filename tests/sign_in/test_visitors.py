@@ -312,6 +312,8 @@ def test_the_pages_name_the_verified_person_and_not_the_session(team, consoles):
     shown = f"without a verified name ({team.provider.url} {intern.subject})"
     for page in f"audit?key={alias}&operation=Encrypt", f"key?id={alias}":
         assert shown in chief.open(address(ADMINISTRATORS, page)).text
+    export = f"export?format=csv&with-person=yes&key={alias}"
+    assert shown in chief.open(address(ADMINISTRATORS, export)).html
     of_chief = chief.open(address(ADMINISTRATORS, f"audit?principal={name}")).text
     assert f"{name} ({team.provider.url} {chief.person.subject})" in of_chief
     assert intern.subject not in of_chief

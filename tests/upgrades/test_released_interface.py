@@ -50,6 +50,12 @@ DISAGREEMENTS = {
     ],
 }
 EXCUSED = set().union(*DISAGREEMENTS.values())
+# `--person` is a further choice beside these flags, which a usage line does not tell from a demand.
+# The tests in `identity` still run each command with the earlier flags alone.
+WITH_FURTHER_CHOICE = {
+    Fact(Kind.COMMAND, "keystead credentials readmit", "needs --issuer --subject"),
+    Fact(Kind.COMMAND, "keystead credentials revoke", "needs --certificate --issuer --user"),
+}
 # The commands that the steps cannot bring to a result, so that their JSON is not compared.
 WITHOUT_RESULT = {
     "They need several running members.": [
@@ -82,7 +88,7 @@ def test_nothing_is_removed_or_changed(kind, released, now):
     broken = {
         fact: f"{fact.subject}: {fact.detail} (as in {release})"
         for release in RELEASES
-        for fact in lost(released[release], now) - EXCUSED
+        for fact in lost(released[release], now) - EXCUSED - WITH_FURTHER_CHOICE
         if fact.kind == kind
     }
     assert not broken, "\n".join(["removed or changed:", *sorted(broken.values())])

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use keystead_audit_api::Search;
 use keystead_audit_client::{Coverage, csv, next_page};
-use keystead_audit_store::{Record, escape_invisible};
+use keystead_audit_store::escape_invisible;
 use keystead_aws_client::now;
 use keystead_cluster_client::{AccountTrail, Backend};
 use keystead_policy::action;
@@ -24,6 +24,8 @@ struct Export {
     /// The newest record comes first.
     lines: Vec<String>,
     is_cut: bool,
+    /// Whether CSV gets a last column with the person.
+    has_person: bool,
     coverage: Coverage,
 }
 
@@ -36,7 +38,8 @@ pub(super) async fn download(visit: &Visit<'_>) -> Outcome {
         _ => return Err(Problem::invalid("The format of an export is csv or json.")),
     };
     let search = Search { after: None, limit: SEARCH_RECORDS, ..read_search(&visit.form)? };
-    let export = Export::read(visit.backend, search).await?;
+    let has_person = visit.form.given("with-person").is_some();
+    let export = Export { has_person, ..Export::read(visit.backend, search).await? };
     let mark = if export.is_cut || !export.coverage.is_whole() { "-incomplete" } else { "" };
     let name = format!("audit-{}-{}{mark}.{format}", visit.caller.account, now().0.day());
     Ok(Answer::Download { name, content: write(&export) })
@@ -72,9 +75,7 @@ impl Export {
             .sentences()
             .into_iter()
             .map(|gap| format!("Records may be missing: {gap}"));
-        let names_person = |line: &String| Record::parse(line.as_bytes())?.person();
-        let has_person = self.lines.iter().any(|line| names_person(line).is_some());
-        let columns = csv::Columns { has_context: true, has_person };
+        let columns = csv::Columns { has_context: true, has_person: self.has_person };
         let mut rows = vec![columns.header()];
         rows.extend(self.lines.iter().map(|line| columns.line(line)));
         rows.extend(gaps.chain(self.cut_note()).map(|note| columns.note(&note)));
