@@ -59,6 +59,7 @@ fuzz_target!(|data: &[u8]| {
     assert!(header["alg"] == "ES256" && header.get("crit").is_none());
     check_claims(&claims, &serde_json::from_slice(payload).unwrap());
     check_conditions(&claims);
+    assert!(claims.verified_name().is_none_or(|name| name.is_ascii() && !name.contains(' ')));
     if let Ok(session) = aws_claims::AwsClaims::read(&claims) {
         assert!(
             session.max_session_seconds.is_none_or(|seconds| (900..=43_200).contains(&seconds))
