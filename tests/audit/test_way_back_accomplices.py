@@ -253,3 +253,13 @@ def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
     for line in commands_of(narrow):
         run_line(server, line)
     assert not encrypts(server, clerk.access_key, key)
+
+
+def test_the_enrolment_of_an_accomplice_ends(server, thief):
+    accomplice = new_user(server)
+    thief.client("iam").put_user_policy(
+        UserName=accomplice.name, PolicyName="all", PolicyDocument=text(allow("*"))
+    )
+    fingerprint = enrol(server, accomplice.access_key)
+    lines = commands_of(trace(server, thief))
+    assert any("credentials revoke" in line and fingerprint in line for line in lines)

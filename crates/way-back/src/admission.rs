@@ -4,6 +4,7 @@
 //! name innocent principals too.
 
 use keystead_policy::Action;
+use keystead_policy::actions::ResourceType;
 use keystead_types::PARTITION;
 use serde_json::Value;
 
@@ -89,6 +90,11 @@ fn targets(event: &Event, ledger: &Ledger) -> Vec<Target> {
     });
     if let Some(entity) = entity.filter(|_| event.service() == "iam") {
         return vec![Target::Entity(entity)];
+    }
+    // The record of an enrolment names a key, although no key policy decides on that action.
+    let action = actions(event).first().and_then(|name| Action::find(name));
+    if action.is_some_and(|action| action.declaration().resources == [ResourceType::Account]) {
+        return vec![Target::Unknown];
     }
     let keys = event.resources(":key/").filter(|key| region_of(key) == event.region());
     let keys = Vec::from_iter(keys.map(|key| Target::Key(key.to_owned())));
