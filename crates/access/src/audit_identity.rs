@@ -127,7 +127,8 @@ pub fn set_web_identity(event: &mut Event, identity: &WebIdentity<'_>) {
         principal_id: Some(format!("{provider}:{audience}:{}", claims.subject)),
         user_name: Some(claims.subject.clone()),
         identity_provider: Some(AsText(provider)),
-        keystead_person: Some(Arc::new(identity.person())),
+        // Without a name, the fields above already say all that is known.
+        keystead_person: Some(identity.person()).filter(|one| !one.name.is_empty()).map(Arc::new),
         ..UserIdentity::of_type("WebIdentityUser")
     };
 }

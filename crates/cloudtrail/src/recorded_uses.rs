@@ -82,10 +82,9 @@ fn identity_use(record: &Record<'_>) -> Option<IdentityUse> {
     Some(IdentityUse::new(record.used_identity()?.into(), exact_time(record)?, service.into()))
 }
 
-/// Returns the sign-in that the record of a successful request shows. Earlier releases recorded no
-/// verified name, and their records must not take a name away.
+/// Returns the sign-in that the record of a successful request shows.
 fn sign_in(record: &Record<'_>, line: &[u8]) -> Option<(PersonRecord, UnixMillis)> {
-    let person = record.recorded_person()?;
+    let person = record.person()?;
     if record.event_name != "AssumeRoleWithWebIdentity" {
         return None;
     }

@@ -14,7 +14,7 @@ impl Record<'_> {
     /// Returns the person whose token a node has verified, if the call stems from a sign-in. Records of
     /// release 0.6.0 and earlier have no name, and no person for a chained session.
     pub fn person(&self) -> Option<Person> {
-        if let Some(person) = self.recorded_person() {
+        if let Some(person) = &self.user_identity.keystead_person {
             return Some(person.clone());
         }
         let identity = &self.user_identity;
@@ -28,11 +28,6 @@ impl Record<'_> {
         };
         let issuer = format!("https://{issuer}");
         Some(Person { issuer, subject: subject.to_owned(), name: String::new() })
-    }
-
-    /// Returns the field `keysteadPerson`.
-    pub fn recorded_person(&self) -> Option<&Person> {
-        self.user_identity.keystead_person.as_ref()
     }
 
     pub(crate) fn visit_person_terms(&self, mut visit: impl FnMut(Field, &str)) {
