@@ -91,8 +91,10 @@ fn targets(event: &Event, ledger: &Ledger) -> Vec<Target> {
     if let Some(entity) = entity.filter(|_| event.service() == "iam") {
         return vec![Target::Entity(entity)];
     }
-    // The record of an enrolment names a key, although no key policy decides on that action.
+    // The record of an enrolment names a key, although no key policy decides on that action. For
+    // CreateKey, the new key tells which of the caller's statements cannot have allowed the call.
     let action = actions(event).first().and_then(|name| Action::find(name));
+    let action = action.filter(|_| event.service() != "kms");
     if action.is_some_and(|action| action.declaration().resources == [ResourceType::Account]) {
         return vec![Target::Unknown];
     }
