@@ -1,7 +1,6 @@
 """Whom the way back shuts out, however the thief has let them in, and whom it leaves alone."""
 
 import json
-import resource
 import shutil
 
 import pytest
@@ -213,26 +212,6 @@ def test_a_repair_that_a_restore_has_lost_is_printed_again(tmp_path):
         for line in commands_of(json.loads(done.stdout)):
             run_line(node, line)
         assert not encrypts(node, helper.access_key, key) and not encrypts(node, made, key)
-
-
-def test_a_large_policy_does_not_slow_down_each_later_event(server, thief):
-    key = new_key(server)
-    lists = {
-        "Action": [f"kms:a{number}" for number in range(44)],
-        "Resource": [f"arn:aws:kms:*:*:{number}" for number in range(45)],
-    }
-    large = [statement(Condition={"StringEquals": {"a:b": one * 1500}}, **lists) for one in "abcd"]
-    thief.client().put_key_policy(KeyId=key, Policy=text(statement(), *large))
-
-    def seconds_of_trace():
-        before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
-        trace(server, thief)
-        return resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - before
-
-    alone, kms = seconds_of_trace(), server.client()
-    for number in range(50):
-        kms.tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": str(number)}])
-    assert seconds_of_trace() < alone + 1
 
 
 def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):

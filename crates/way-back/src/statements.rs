@@ -239,3 +239,23 @@ impl Compiled {
         Some(policy)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_is_compiled_again_only_if_its_text_has_changed() {
+        let setting = KeyPart::Policy.of("arn:aws:kms:us-east-1:111122223333:key/1");
+        let mut compiled = Compiled::default();
+        let mut policy_with = |action: &str| {
+            let statement =
+                json!({ "Effect": "Allow", "Principal": "*", "Action": action, "Resource": "*" });
+            let text = json!({ "Version": "2012-10-17", "Statement": [statement] });
+            compiled.policy(&setting, Version::Present, &text).unwrap()
+        };
+        let first = policy_with("kms:Encrypt");
+        assert!(Rc::ptr_eq(&first, &policy_with("kms:Encrypt")));
+        assert!(!Rc::ptr_eq(&first, &policy_with("kms:Decrypt")));
+    }
+}
