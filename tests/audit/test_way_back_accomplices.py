@@ -242,3 +242,15 @@ def test_the_enrolment_of_an_accomplice_ends(server, thief):
     fingerprint = enrol(server, accomplice.access_key)
     lines = commands_of(trace(server, thief))
     assert any("credentials revoke" in line and fingerprint in line for line in lines)
+
+
+def test_rights_on_another_key_do_not_explain_an_accomplices_new_key(server, thief, stranger):
+    accomplice = new_user(server, allow("kms:*", new_key(server)))
+    thief.client("iam").put_user_policy(
+        UserName=accomplice.name, PolicyName="all", PolicyDocument=text(allow("*"))
+    )
+    opened = text(statement(), statement(Principal={"AWS": OTHER_ROOT}))
+    key = accomplice.client().create_key(Policy=opened)["KeyMetadata"]["Arn"]
+    assert encrypts(server, stranger, key)
+    go_back(server, thief)
+    assert not encrypts(server, stranger, key)
