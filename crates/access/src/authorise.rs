@@ -47,6 +47,14 @@ impl<'a> Authoriser<'a> {
             .unwrap_or(false)
     }
 
+    /// Returns whether the action is denied for no other reason than a policy that withholds IAM.
+    pub fn is_only_withheld(&self, resource: &Resource<'_>) -> bool {
+        let is_withheld = self.requester.with_query(resource, |auth_query| {
+            matches!(auth_query.decide(), Verdict::ImplicitDeny(ImplicitDenyReason::IamWithheld(_)))
+        });
+        is_withheld.unwrap_or(false)
+    }
+
     /// Returns how many steps [`Self::allows`] takes at most, for a caller that asks many times.
     pub fn step_bound(&self, resource: &Resource<'_>) -> u64 {
         let bound = self.requester.with_query(resource, |auth_query| {

@@ -119,24 +119,29 @@ fn evaluate<'a>(
     let limits = PermissionLimits::new(policies, boundary, session);
     let own = if query.caller.is_root() { Some(DecidedBy::Root) } else { identity.direct_allow };
     let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
+    let is_only_withheld = (own.is_some() || identity.has_withheld_allow)
+        && (limits.boundary_allows || boundary.has_withheld_allow)
+        && (limits.session_allows || session.has_withheld_allow);
     match verdict_from_paths(&allow_paths, own, limits) {
         Verdict::ImplicitDeny(ImplicitDenyReason::ResourcePolicyOrGrant)
             if kind == Some(Kind::Trust) =>
         {
             Verdict::ImplicitDeny(ImplicitDenyReason::Trust)
         }
-        Verdict::ImplicitDeny(missing) => Verdict::ImplicitDeny(match missing {
-            ImplicitDenyReason::Identity if identity.has_withheld_allow => {
-                ImplicitDenyReason::IamWithheld(PolicySource::Identity)
-            }
-            ImplicitDenyReason::Boundary if boundary.has_withheld_allow => {
-                ImplicitDenyReason::IamWithheld(PolicySource::Boundary)
-            }
-            ImplicitDenyReason::Session if session.has_withheld_allow => {
-                ImplicitDenyReason::IamWithheld(PolicySource::Session)
-            }
-            missing => missing,
-        }),
+        Verdict::ImplicitDeny(missing) if is_only_withheld => {
+            Verdict::ImplicitDeny(match missing {
+                ImplicitDenyReason::Identity if identity.has_withheld_allow => {
+                    ImplicitDenyReason::IamWithheld(PolicySource::Identity)
+                }
+                ImplicitDenyReason::Boundary if boundary.has_withheld_allow => {
+                    ImplicitDenyReason::IamWithheld(PolicySource::Boundary)
+                }
+                ImplicitDenyReason::Session if session.has_withheld_allow => {
+                    ImplicitDenyReason::IamWithheld(PolicySource::Session)
+                }
+                missing => missing,
+            })
+        }
         verdict => verdict,
     }
 }

@@ -78,19 +78,21 @@ impl ServedRegion {
             let has_read_all = searched.page.next.is_none() || !searched.page.records.is_empty();
             has_read_all && searched.failures.is_empty() && searched.page.gaps.is_empty()
         };
-        let mut chained_ids = Vec::from_iter(records(&chained).filter_map(|record| {
-            Some(record.pointer("/responseElements/credentials/accessKeyId")?.as_str()?.to_owned())
-        }));
+        let mut chained_ids = Vec::from_iter(
+            records(&chained).filter_map(|record| started_session(&record).map(str::to_owned)),
+        );
         chained_ids.sort();
         chained_ids.dedup();
-        let start = records(&own).next();
+        // The search also finds the sessions of a role that has this id as its name.
+        let start = records(&own).find(|record| started_session(record) == Some(id.as_str()));
+        let may_miss_start = start.is_none() && own.page.next.is_some();
         let signer =
             start.as_ref().and_then(|record| record["userIdentity"]["accessKeyId"].as_str());
         Some(SessionRecords {
             starter: start.as_ref().map(caller_of),
             starter_id: signer.map(str::to_owned),
             chained: chained_ids,
-            is_complete: is_whole(&own) && is_whole(&chained),
+            is_complete: !may_miss_start && is_whole(&own) && is_whole(&chained),
         })
     }
 
@@ -104,6 +106,10 @@ impl ServedRegion {
 
 fn records(searched: &Searched) -> impl Iterator<Item = Value> {
     searched.page.records.iter().filter_map(|found| serde_json::from_str(&found.line).ok())
+}
+
+fn started_session(record: &Value) -> Option<&str> {
+    record["responseElements"]["credentials"]["accessKeyId"].as_str()
 }
 
 fn caller_of(record: &Value) -> String {

@@ -156,10 +156,7 @@ impl Call<'_> {
     ) -> Result<Vec<u8>, Error> {
         let is_by_operator = self.rights.is_none();
         let stored = self.view.find_credentials(self.account, &target.id);
-        let starter_id = evidence.session.starter_id.as_deref();
-        let has_started_it =
-            self.own_id.as_ref().is_some_and(|own| Some(own.as_str()) == starter_id);
-        if !has_started_it {
+        if !self.may_end_as_starter(evidence.session.starter_id.as_deref()) {
             self.require_to_end(&target.id, &stored)?;
         }
         let certificate = self.view.certificate(target.id.as_str());

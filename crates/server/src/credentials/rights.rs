@@ -40,6 +40,16 @@ impl Call<'_> {
         self.rights.as_ref().is_none_or(|rights| rights.lack(rights.on_account(action)).is_none())
     }
 
+    /// A policy that withholds IAM protects the identities of others, and not the sessions that the
+    /// caller has started. `starter_id` is the credential that has started the session.
+    pub(super) fn may_end_as_starter(&self, starter_id: Option<&str>) -> bool {
+        let is_starter = self.own_id.as_ref().is_some_and(|own| Some(own.as_str()) == starter_id);
+        self.rights.as_ref().filter(|_| is_starter).is_some_and(|rights| {
+            let resource = Resource::whole_account(REVOKE, rights.caller.principal.account());
+            rights.authoriser.is_only_withheld(&resource)
+        })
+    }
+
     /// `stored` has what the caller's account knows under this id.
     pub(super) fn require_to_end(
         &mut self,
