@@ -87,7 +87,7 @@ pub const ROW_BUNDLES_VERSION: u32 = 13;
 pub const PEOPLE_VERSION: u32 = 14;
 /// From this cluster version, a revocation can spare a credential with its descendants, ends the tokens
 /// that a session has made, and counts in its author's share of the account's room. It also ends what its
-/// person has made in the account after a sign-in to another account.
+/// person has made through the account after a sign-in to another account.
 pub const SPARING_VERSION: u32 = 14;
 /// From this cluster version, a token's record says what the token depends on, and a new root key
 /// removes the records of the tokens that it ends.

@@ -1,5 +1,6 @@
 //! The origins, certificates and revocations of a View, with their indexes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
@@ -43,6 +44,12 @@ impl Registry {
             Some(origin) => &origin.ancestors,
             None => &[],
         }
+    }
+
+    /// Returns the account of a credential, and the accounts through which its makers have come.
+    pub(crate) fn accounts_of_chain(&self, credential: &CredentialLink) -> BTreeSet<u64> {
+        let chain = self.ancestors(credential).iter().chain([credential]);
+        chain.filter_map(|link| link.account).collect()
     }
 
     pub(crate) fn descendants_of(&self, ancestor: &CredentialLink) -> Vec<Arc<CredentialLink>> {

@@ -59,15 +59,17 @@ impl Session {
     }
 
     /// Returns the time from which the sessions of this session's person are valid in an account, or
-    /// `None` while that account or the account of the sign-in has revoked the person.
+    /// `None` while the person is revoked there, or in an account through which the session has come.
     pub fn person_valid_after(&self, view: &View, account: AccountId) -> Option<UnixMillis> {
         let Some(provider) = &self.oidc_provider else { return Some(UnixMillis(0)) };
         let valid_after =
             |account| view.person_valid_after(account, &provider.arn.issuer, &self.subject);
-        let at_sign_in = valid_after(provider.arn.account)?;
-        if account == provider.arn.account {
-            return Some(at_sign_in);
+        let of_parents = self.origin.parents.iter().map(|(parent, _)| *parent);
+        let accounts = of_parents.chain([self.account, account]);
+        let mut latest = valid_after(provider.arn.account)?;
+        for other in accounts.filter(|other| *other != provider.arn.account) {
+            latest = latest.max(valid_after(other)?);
         }
-        Some(at_sign_in.max(valid_after(account)?))
+        Some(latest)
     }
 }

@@ -306,7 +306,10 @@ impl<'a> Search<'a> {
             // The person may have come into this account after a sign-in to another one.
             let in_any_account = CredentialLink { account: None, ..link.clone() };
             let others = view.registry.descendants_of(&in_any_account).into_iter();
-            descendants.extend(others.filter(|descendant| descendant.account == link.account));
+            descendants.extend(others.filter(|descendant| {
+                let accounts = view.registry.accounts_of_chain(descendant);
+                link.account.is_some_and(|account| accounts.contains(&account))
+            }));
         }
         for descendant in descendants {
             let Some(id) = descendant.credential_id() else { continue };
