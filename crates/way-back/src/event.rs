@@ -108,7 +108,8 @@ impl Event {
     /// Whether the call has changed something or started a session, and was no mere retry.
     pub fn has_effect(&self) -> bool {
         let is_retry = self.additional_data()["keysteadRetry"] == true;
-        !is_retry && (self.record["readOnly"] != true || self.is_session())
+        let is_skipped = self.response()["isSkipped"] == true;
+        !is_retry && !is_skipped && (self.record["readOnly"] != true || self.is_session())
     }
 
     pub fn made_credential(&self) -> Option<&str> {

@@ -249,7 +249,7 @@ impl Call<'_> {
         named.filter(is_other).take(MAX_NAMED + 1).collect()
     }
 
-    fn person_in_other_accounts(
+    pub(super) fn person_in_other_accounts(
         &self,
         person: &SelectedPerson,
         planned: &Planned<'_>,

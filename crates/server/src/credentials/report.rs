@@ -35,6 +35,21 @@ impl Call<'_> {
         Ok(output)
     }
 
+    /// Reports a revocation that stores nothing, because its target is `missing`.
+    pub(super) fn report_skipped(&self, planned: &Planned<'_>, missing: String) -> api::Revocation {
+        let still_works = match &planned.target {
+            Selected::Person(person) => self.person_in_other_accounts(person, planned),
+            Selected::Credential(_) | Selected::User(_) => Vec::new(),
+        };
+        api::Revocation {
+            notes: vec![missing],
+            is_target_found: Some(false),
+            is_skipped: true,
+            still_works,
+            ..Default::default()
+        }
+    }
+
     fn leaves_no_administrator(&self, planned: &Planned<'_>) -> bool {
         let person = match &planned.target {
             Selected::Person(person) => Some(person.link()),
@@ -279,6 +294,7 @@ pub(super) fn recorded(output: &api::Revocation) -> Parameters {
         .text_list("ended", &first(&ended))
         .text_list("notEnded", &first(&not_ended))
         .flag("isTargetFound", output.is_target_found.filter(|is_found| !is_found))
+        .flag("isSkipped", output.is_skipped.then_some(true))
         .flag("wasRevoked", output.was_revoked)
         .flag("isTruncated", Some(longest > MAX_RECORDED))
 }

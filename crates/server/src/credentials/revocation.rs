@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use keystead_api::{Error, ErrorCode};
-use keystead_review_api::credentials as api;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason, revoke_credentials};
 use keystead_state::{CREDENTIALS_VERSION, RevocationPlan, SPARING_VERSION};
@@ -31,14 +30,11 @@ impl Call<'_> {
         if revocation.if_exists
             && let Some(missing) = self.missing_target(&target, &command)
         {
-            let notes = vec![format!("This Region has no {missing}.")];
-            let is_target_found = Some(false);
-            return Answer::new(&api::Revocation {
-                notes,
-                is_target_found,
-                is_skipped: true,
-                ..Default::default()
-            });
+            command.kept = revocation.spare.iter().map(ToString::to_string).collect();
+            let plan = RevocationPlan::default();
+            let planned = Planned { target, command, plan, reasons: BTreeMap::new(), evidence };
+            let output = self.report_skipped(&planned, missing);
+            return Ok(Answer { recorded: Some(recorded(&output)), ..Answer::new(&output)? });
         }
         let mut plan = self.plan(&command)?;
         if !revocation.spare.is_empty() {
@@ -82,7 +78,7 @@ impl Call<'_> {
         }
     }
 
-    /// Describes what the Region lacks, if the revocation would fail for that reason.
+    /// Says what the Region or the account lacks, if the revocation would fail for that reason.
     fn missing_target(
         &self,
         target: &Selected<'_>,
@@ -94,15 +90,22 @@ impl Call<'_> {
                 self.view
                     .access_key_by_text(id.as_str())
                     .is_none()
-                    .then(|| format!("access key {id}"))
+                    .then(|| format!("This Region has no access key {id}."))
             }
-            (Selected::User(name), Err(Reason::UserNotFound)) => Some(format!("user {name}")),
+            (Selected::User(name), Err(Reason::UserNotFound)) => {
+                Some(format!("Account {} has no user {name} in this Region.", self.account?))
+            }
             (Selected::Person(person), Ok(plan)) => {
                 let provider = self.view.oidc_provider_by_issuer(person.account, &person.issuer);
                 let has_made_nothing = plan.ended.is_empty() && plan.in_other_accounts.is_empty();
                 let is_unknown = self.view.people().get(&person.link()).is_none();
-                (provider.is_none() && has_made_nothing && is_unknown)
-                    .then(|| format!("identity provider {}", person.issuer.url()))
+                (provider.is_none() && has_made_nothing && is_unknown).then(|| {
+                    format!(
+                        "Account {} has no identity provider {} in this Region.",
+                        person.account,
+                        person.issuer.url()
+                    )
+                })
             }
             _ => None,
         }

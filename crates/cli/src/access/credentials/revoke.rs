@@ -43,7 +43,7 @@ pub struct RevokeArguments {
     /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
     #[arg(long, value_name = "ID")]
     spare: Vec<String>,
-    /// Succeed also if the Region has no such access key, user or provider, or if an id of --spare is not in the plan.
+    /// Succeed also if there is no such access key, user or provider, or if an id of --spare is not in the plan.
     #[arg(long)]
     if_exists: bool,
     /// Show the plan, and change nothing.
