@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
-use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_admin_api::proto::ReviewRequest;
 use keystead_aws_client::{UnfinishedChange, error_code, may_be_done};
 use keystead_review_api::credentials::{Operation, TARGET_PREFIX};
@@ -42,6 +42,13 @@ impl ConnectionArguments {
 /// This program sends only what it knows, so the node lacks the operation or one of its members.
 fn is_unknown_to_node(code: &str) -> bool {
     matches!(code, "UnknownOperationException" | "SerializationException")
+}
+
+/// Whether the node may have refused the request for its form. The admin API does not tell that apart
+/// from its other refusals.
+pub fn may_be_invalid(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(AdminClientError::Refused(_)))
+        || error_code(error) == Some("ValidationException")
 }
 
 pub struct Connection {

@@ -6,12 +6,12 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{ArgGroup, Args};
-use keystead_review_api::credentials::{PreviewRevocation, RevokeCredentials};
+use keystead_review_api::credentials::{PreviewRevocation, Revocation, RevokeCredentials};
 use keystead_terminal::output;
 use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::UserName;
 
-use super::connection::ConnectionArguments;
+use super::connection::{Connection, ConnectionArguments, may_be_invalid};
 use super::revocation_report::Report;
 use crate::access::options::FormatArguments;
 use crate::arguments::certificate_file;
@@ -79,12 +79,27 @@ impl RevokeArguments {
     }
 }
 
+/// A node of release 0.6.0 accepts `if_exists` only with an id, and the commands that are printed for
+/// other Regions have that option. So a refused request is tried without it.
+async fn preview(
+    connection: &mut Connection,
+    request: &mut RevokeCredentials,
+) -> Result<Revocation> {
+    let answer = connection.call(&PreviewRevocation(request.clone())).await;
+    let is_new_option = request.if_exists && request.id.is_none() && request.spare.is_empty();
+    if !is_new_option || !answer.as_ref().is_err_and(may_be_invalid) {
+        return answer;
+    }
+    request.if_exists = false;
+    connection.call(&PreviewRevocation(request.clone())).await
+}
+
 pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
     let mut request = arguments.request()?;
     let is_json = arguments.format.is_json();
     let region = arguments.connection.region_name();
     let mut connection = arguments.connection.connect().await?;
-    let plan = Report::new(connection.call(&PreviewRevocation(request.clone())).await?, &region);
+    let plan = Report::new(preview(&mut connection, &mut request).await?, &region);
     match (is_json, arguments.dry_run) {
         (false, _) => plan.print("Credentials that end")?,
         (true, true) => output::print_object(true, &plan.to_json(false))?,
