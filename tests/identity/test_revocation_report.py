@@ -9,9 +9,11 @@ from botocore.exceptions import ClientError
 from identity.people_site import ISSUER, Person, checked_commands, running_site
 from support import sessions
 from support.audit_trail import development_node, keystead
+from support.cluster import Cluster
 from support.node import ACCOUNT, OTHER_ACCOUNT, OTHER_REGION, REGION, signed
 from support.people import iam_of, new_user
-from support.policies import allow, policy
+from support.policies import allow, deny, policy
+from support.releases import SIXTH
 from support.vault_api import Vault, lasting_token
 
 EFFECT = "has taken effect"
@@ -89,10 +91,57 @@ def test_a_revoked_person_does_not_return_through_another_account(site):
     assert site.works(sessions.keys_of(sessions.assume(outside, role))) and not site.works(inside)
 
 
-def test_a_power_user_ends_a_session_that_he_has_started(site):
+def test_a_revoked_person_loses_what_a_role_of_the_account_has_led_to(site):
+    gus, application = Person.new(), new_user(site.node, account=OTHER_ACCOUNT)
+    site.sign_in(gus)
+    chain = [site.sign_in(gus, account=OTHER_ACCOUNT)]
+    for trusted, account in (OTHER_ACCOUNT, ACCOUNT), (ACCOUNT, OTHER_ACCOUNT):
+        trust = sessions.trust(f"arn:aws:iam::{trusted}:root")
+        role = sessions.new_role(site.node, allow("*"), document=trust, account=account)
+        sts = site.node.client("sts", credentials=chain[-1])
+        chain.append(sessions.keys_of(sessions.assume(sts, role)))
+    made = make_key(site, chain[-1], application)
+    site.node.done("credentials", "revoke", "--person", gus.name, "--account", ACCOUNT, "--yes")
+    assert [site.works(one) for one in (*chain, made)] == [True, False, False, False]
+
+
+def new_power_user(site):
     user = new_user(site.node)
     power = "arn:aws:iam::aws:policy/PowerUserAccess"
     iam_of(site.node).attach_user_policy(UserName=user.name, PolicyArn=power)
+    return user
+
+
+def test_a_role_with_the_name_of_a_session_does_not_pass_for_its_start(site):
+    user, owner = new_power_user(site), new_user(site.node)
+    session = sessions.keys_of(owner.client("sts").get_session_token())
+    role = iam_of(site.node).create_role(
+        RoleName=session[0], AssumeRolePolicyDocument=sessions.trust(user.arn)
+    )["Role"]
+    sessions.assume(user.client("sts"), role)
+    site.run("credentials", "revoke", session[0], "--yes", caller=user.access_key, status=3)
+    plan = site.run("credentials", "revoke", session[0], "--plan").stdout
+    assert owner.arn in plan and user.arn not in plan
+
+
+@pytest.mark.parametrize("limit", ["deny", "boundary", "no allow"])
+def test_the_right_to_read_the_trail_ends_no_session(site, limit):
+    reads, iam = allow("cloudtrail:LookupEvents"), iam_of(site.node)
+    user = new_user(site.node, reads) if limit == "no allow" else new_power_user(site)
+    if limit == "deny":
+        document = json.dumps(policy(deny("keystead:*")))
+        iam.put_user_policy(UserName=user.name, PolicyName="deny", PolicyDocument=document)
+    if limit == "boundary":
+        made = iam.create_policy(PolicyName=user.name, PolicyDocument=json.dumps(policy(reads)))
+        boundary = made["Policy"]["Arn"]
+        iam.put_user_permissions_boundary(UserName=user.name, PermissionsBoundary=boundary)
+    own = sessions.keys_of(user.client("sts").get_session_token())
+    site.run("credentials", "revoke", own[0], "--yes", caller=user.access_key, status=3)
+    assert site.works(own)
+
+
+def test_a_power_user_ends_a_session_that_he_has_started(site):
+    user = new_power_user(site)
     own, foreign = (
         sessions.keys_of(holder.client("sts").get_session_token())
         for holder in (user, new_user(site.node))
@@ -132,7 +181,54 @@ def test_the_command_for_another_region_accepts_a_missing_user_or_provider(site)
     for target in ["--user", "nobody"], ["--issuer", "https://other.example", "--subject", "1"]:
         site.run("credentials", "revoke", *target, "--yes", status=3)
         printed = site.run("credentials", "revoke", *target, "--yes", "--if-exists").stdout
-        assert "This Region has no" in printed and EFFECT not in printed
+        assert f"Account {ACCOUNT} has no" in printed and EFFECT not in printed
+    search = "audit", "search", "--operation", "RevokeCredentials", "--limit", "1", "--json"
+    [record] = json.loads(site.run(*search).stdout)["Records"]
+    assert record["responseElements"]["isSkipped"]
+
+
+def test_a_skipped_revocation_names_the_account_that_has_the_provider(tmp_path):
+    with running_site(tmp_path) as site:
+        dora = Person.new()
+        session = site.sign_in(dora, account=OTHER_ACCOUNT)
+        provider = f"arn:aws:iam::{ACCOUNT}:oidc-provider/{ISSUER.name}"
+        iam_of(site.node).delete_open_id_connect_provider(OpenIDConnectProviderArn=provider)
+        target = "--issuer", ISSUER.url, "--subject", dora.subject, "--account", ACCOUNT
+        report = site.node.done("credentials", "revoke", *target, "--if-exists", "--yes", "--json")
+        [command] = checked_commands(json.loads(report))
+        site.node.done(*command, "--yes")
+        assert not site.works(session)
+
+
+@pytest.mark.release
+def test_the_command_for_another_region_works_with_a_node_of_the_last_release(tmp_path):
+    cluster = Cluster(tmp_path, {}, size=1)
+    [node] = cluster.nodes
+    node.program = SIXTH.program()
+    try:
+        cluster.form()
+        # The node goes on with its program, and only the command is the new one.
+        node.program = None
+        for connection in [], ["--endpoint-url", node.endpoint]:
+            user = new_user(node)
+            words = "credentials", "revoke", "--user", user.name, "--if-exists", "--yes"
+            if connection:
+                assert keystead(*words, *connection, env=node.shell()).returncode == 0
+            else:
+                node.done(*words, "--account", ACCOUNT)
+            with pytest.raises(ClientError):
+                user.client("sts").get_caller_identity()
+    finally:
+        cluster.kill()
+
+
+def test_the_report_says_that_the_lasting_token_of_a_spared_key_stays(site):
+    user = new_user(site.node, allow("*"))
+    token = site.run("credentials", "token", "--lasting", caller=user.access_key).stdout.strip()
+    report = site.revoke("--user", user.name, "--spare", user.access_key[0])
+    vault = Vault(site.node.endpoint, token, site.node.authority)
+    assert vault.status("/auth/token/lookup-self") == 200
+    assert any("lasting token" in note for note in report["Notes"])
 
 
 def test_an_unknown_fingerprint_is_not_reported_as_ended(site):

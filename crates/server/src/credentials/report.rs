@@ -228,8 +228,9 @@ impl Call<'_> {
             "No user has this id now, so check its spelling. Certificates that the cluster has not \
              seen would work for a new user of the former name."
         } else if keeps_own_key {
-            "The user's tokens and sessions end, also those of a spared access key, and all certificates \
-             for this name that have begun by now. The sessions of roles that a spared key has assumed stay."
+            "The user's tokens and sessions end, and all certificates for this name that have begun by \
+             now. A spared access key keeps only its lasting token, which works as long as that key, \
+             and the sessions of the roles that it has assumed."
         } else {
             "All sessions of the user end, and all certificates for this name that have begun by now."
         }));
