@@ -131,6 +131,16 @@ def test_the_name_of_a_person_hides_no_user_and_other_names_find_sessions(site):
     assert "No known person" in site.run("audit", "search", "--person", job, status=3).stderr
 
 
+def test_the_trace_of_a_deleted_user_does_not_follow_a_person_of_that_name(site):
+    user, key = new_user(site.node, allow("*")), new_key(site)
+    namesake = site.sign_in(Person(unique_name("sub"), None), role_session_name=user.name)
+    for credentials in user.access_key, namesake:
+        encrypt(site, credentials, key)
+    site.run("user", "delete", user.name, "--yes")
+    traced = site.run("audit", "trace", "--principal", user.name, "--output", "json").stdout
+    assert user.access_key[0] in traced and namesake[0] not in traced
+
+
 def test_an_ambiguous_name_selects_nobody(site):
     first = Person.new()
     second = Person(unique_name("sub"), first.name)

@@ -85,6 +85,13 @@ impl Filter {
         texts.filter(|text| Person::is_valid_name(text))
     }
 
+    /// Returns the conditions for the successful calls with this term, in the filter's account.
+    pub fn successful_calls_with(&self, term: Term) -> Vec<Vec<Term>> {
+        let mut conditions = vec![vec![term], vec![Term(Field::Result, "Success".to_owned())]];
+        conditions.extend(self.account.clone().map(|account| vec![Term(Field::Account, account)]));
+        conditions
+    }
+
     /// # Errors
     /// `person` selects nobody.
     pub fn select_people(&self, directory: &impl Directory) -> Result<SelectedPeople, String> {

@@ -147,7 +147,7 @@ impl CloudTrail {
             by_person,
             version,
         } = search;
-        let people = filter::select_people(&self.region, &filter, after.is_none()).await?;
+        let people = self.select_people(&filter, reader, after.is_none()).await?;
         let conditions = filter::conditions(&filter, &people, &self.region.view());
         let limit = limit.min(MAX_LIMIT);
         let query = Query { conditions, since, until, oldest_first, after, limit };
@@ -195,7 +195,7 @@ impl CloudTrail {
         positions: Option<BTreeMap<String, Position>>,
         reader: Reader,
     ) -> Result<Followed, String> {
-        let people = filter::select_people(&self.region, filter, positions.is_none()).await?;
+        let people = self.select_people(filter, reader, positions.is_none()).await?;
         let conditions = filter::conditions(filter, &people, &self.region.view());
         let (mut positions, members) = (positions.unwrap_or_default(), self.members());
         // A client that sees other members than before searches for what it has missed.

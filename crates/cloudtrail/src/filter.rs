@@ -1,44 +1,79 @@
 //! Resolves the alias and the names of people in the filter of a search.
 
-use keystead_audit_api::{Directory, Filter, SelectedPeople};
-use keystead_audit_store::{Field, Term};
-use keystead_region::region::RegionServer;
+use std::sync::Arc;
+
+use keystead_audit_api::{Directory, Filter, SelectedPeople, Wanted};
+use keystead_audit_store::{Field, Query, Term};
 use keystead_state::proto::{CredentialLink, PersonRecord};
 use keystead_state::{PEOPLE_VERSION, TRAILS_VERSION, View};
 use keystead_types::{AccountId, AliasArn, AliasName, Issuer, Person};
 
+use crate::questions::Reader;
+use crate::service::CloudTrail;
+
 /// One person has a record in each account, so this is far more than an error names.
 const MAX_NAMESAKES: usize = 10_000;
 
-/// A first request fetches the sign-ins that members have not reported, so that its name finds a new
-/// person too. If a member does not answer, the search itself says so.
-pub(crate) async fn select_people(
-    region: &RegionServer,
-    filter: &Filter,
-    is_first_request: bool,
-) -> Result<SelectedPeople, String> {
-    let knows_people = region.view().cluster_version() >= PEOPLE_VERSION;
-    if filter.person.is_some() && !knows_people {
-        return Err(format!(
-            "a search for a person needs cluster version {PEOPLE_VERSION}; upgrade all members"
-        ));
+impl CloudTrail {
+    /// A first request fetches the sign-ins that members have not reported, so that its name finds a
+    /// new person too. If a member does not answer, the search itself says so.
+    pub(crate) async fn select_people(
+        self: &Arc<Self>,
+        filter: &Filter,
+        reader: Reader,
+        is_first_request: bool,
+    ) -> Result<SelectedPeople, String> {
+        let region = &self.region;
+        let knows_people = region.view().cluster_version() >= PEOPLE_VERSION;
+        if filter.person.is_some() && !knows_people {
+            return Err(format!(
+                "a search for a person needs cluster version {PEOPLE_VERSION}; upgrade all members"
+            ));
+        }
+        let may_miss_people = knows_people
+            && is_first_request
+            && filter.possible_names().next().is_some()
+            && region.view().oidc_providers().next().is_some();
+        if may_miss_people && region.node().leader().is_some() {
+            region.learn_identities().await;
+        }
+        let view = region.view();
+        let account = filter.account.as_ref().and_then(|text| text.parse().ok());
+        let mut accounts = SearchedAccounts { view: &view, account, former_name: None };
+        if let Some(name) = filter.principal.as_deref().filter(|_| filter.is_one_principal)
+            && !accounts.people_named(name).is_empty()
+            && !accounts.has_user_or_role(name)
+            && self.has_calls_of_user_or_role(name, filter, reader).await
+        {
+            accounts.former_name = Some(name);
+        }
+        filter.select_people(&accounts)
     }
-    let may_miss_people = knows_people
-        && is_first_request
-        && filter.possible_names().next().is_some()
-        && region.view().oidc_providers().next().is_some();
-    if may_miss_people && region.node().leader().is_some() {
-        region.learn_identities().await;
+
+    async fn has_calls_of_user_or_role(
+        self: &Arc<Self>,
+        name: &str,
+        filter: &Filter,
+        reader: Reader,
+    ) -> bool {
+        let conditions = filter.successful_calls_with(Term(Field::AssignedName, name.to_owned()));
+        let mut query = Query { conditions, limit: 1, ..Query::default() };
+        loop {
+            let page = self.search(query.clone(), reader, Wanted::Records).await.page;
+            if !page.records.is_empty() || page.next.is_none() {
+                return !page.records.is_empty();
+            }
+            query.after = page.next;
+        }
     }
-    let view = region.view();
-    let account = filter.account.as_ref().and_then(|text| text.parse().ok());
-    filter.select_people(&SearchedAccounts { view: &view, account })
 }
 
 struct SearchedAccounts<'v> {
     view: &'v View,
     /// `None` stands for all accounts.
     account: Option<AccountId>,
+    /// The name of a deleted or renamed user or role, which only the audit trail has.
+    former_name: Option<&'v str>,
 }
 
 impl SearchedAccounts<'_> {
@@ -55,10 +90,11 @@ impl Directory for SearchedAccounts<'_> {
     }
 
     fn has_user_or_role(&self, name: &str) -> bool {
-        self.ids().any(|account| {
-            name.parse().is_ok_and(|user| self.view.user_named(account, &user).is_some())
-                || name.parse().is_ok_and(|role| self.view.role_named(account, &role).is_some())
-        })
+        self.former_name == Some(name)
+            || self.ids().any(|account| {
+                name.parse().is_ok_and(|user| self.view.user_named(account, &user).is_some())
+                    || name.parse().is_ok_and(|role| self.view.role_named(account, &role).is_some())
+            })
     }
 
     fn knows(&self, issuer: &Issuer, subject: &str) -> Option<bool> {

@@ -53,10 +53,7 @@ impl Directory for PeopleInFiles {
 /// Only a successful call counts, because anybody with an account at the provider can cause a denial.
 fn look_up(name: &str, filter: &Filter, search: impl Fn(&Query) -> Result<Page>) -> Result<Name> {
     let query_for = |field, value: String| {
-        let mut conditions =
-            vec![vec![Term(field, value)], vec![Term(Field::Result, "Success".to_owned())]];
-        conditions
-            .extend(filter.account.clone().map(|account| vec![Term(Field::Account, account)]));
+        let conditions = filter.successful_calls_with(Term(field, value));
         Query { conditions, limit: PAGE_RECORDS, ..Query::default() }
     };
     let mut found = Name::default();
