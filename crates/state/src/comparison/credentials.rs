@@ -10,7 +10,7 @@ impl Comparison<'_> {
     /// The comparisons of access keys and of enrolments report those that a revocation has removed.
     pub(super) fn revoked_credentials(&mut self) {
         let (ours, theirs) = (self.ours, self.theirs);
-        for record in theirs.registry.revocations().filter(|record| ours.lacks_revocation(record)) {
+        for record in ours.revocations_only_in(theirs) {
             let Some(subject) = &record.subject else { continue };
             let id = RecordId::Credential(subject.description());
             if subject.is_temporary() {
@@ -28,8 +28,22 @@ impl Comparison<'_> {
 }
 
 impl View {
-    /// Whether a revocation of another history ends more than the revocations of this state.
-    pub(crate) fn lacks_revocation(&self, theirs: &RevocationRecord) -> bool {
+    /// Returns the revocations of another history that end more than the revocations of this state.
+    pub(crate) fn revocations_only_in<'v>(
+        &'v self,
+        other: &'v Self,
+    ) -> impl Iterator<Item = RevocationRecord> + 'v {
+        let records = other.registry.revocations().map(|record| other.at_possible_time(record));
+        records.filter(|record| self.lacks_revocation(record))
+    }
+
+    /// After a reset of the clock, a revocation can have a time that has not come yet. In another
+    /// history, that time would end the replacements of the revoked credentials too.
+    pub(crate) fn at_possible_time(&self, record: &RevocationRecord) -> RevocationRecord {
+        RevocationRecord { revoked_ms: record.revoked_ms.min(self.clock.0), ..record.clone() }
+    }
+
+    fn lacks_revocation(&self, theirs: &RevocationRecord) -> bool {
         let RevocationRecord {
             subject,
             revoked_ms,

@@ -124,13 +124,10 @@ impl<'v> Planner<'v> {
     }
 
     fn add_records(&mut self) {
-        for record in self.theirs.registry.revocations() {
+        for record in self.ours.revocations_only_in(self.theirs) {
             let Some(subject) = &record.subject else { continue };
-            if !self.ours.lacks_revocation(record) {
-                continue;
-            }
             if record.with_descendants {
-                self.origins.add(subject, record);
+                self.origins.add(subject, &record);
             }
             let id = subject.credential_id();
             let account = subject.account.and_then(AccountId::from_number);
@@ -218,12 +215,28 @@ impl<'v> Planner<'v> {
             || (created_ms == last_common.last_change_ms && was_removed_there)
     }
 
+    /// Names a person once for each account on the way to the credential, because each can revoke.
+    fn ancestors_of(&self, credential: &Credential) -> Vec<CredentialLink> {
+        let link = credential.link();
+        let mut ancestors = Vec::new();
+        for ancestor in self.ours.registry.ancestors(&link) {
+            if ancestor.kind() != LinkKind::Person {
+                ancestors.push(ancestor.clone());
+                continue;
+            }
+            for account in self.ours.registry.accounts_of_chain(&link) {
+                ancestors.push(CredentialLink { account: Some(account), ..ancestor.clone() });
+            }
+        }
+        ancestors
+    }
+
     /// Whether the other history's revocations would have ended or prevented this credential.
     fn stems_from_revoked(&self, credential: &Credential) -> bool {
         if self.is_in_other_history(credential) {
             return false;
         }
-        for ancestor in self.ours.registry.ancestors(&credential.link()).iter().rev() {
+        for ancestor in self.ancestors_of(credential).iter().rev() {
             // The other history has spared this access key, and so all that it makes.
             if self.theirs.access_key_by_text(&ancestor.name).is_some() {
                 return false;
@@ -273,7 +286,7 @@ impl<'v> Planner<'v> {
     }
 
     fn describe_if_kept(&self, credential: &Credential) -> Option<KeptCredential> {
-        let ancestors = self.ours.registry.ancestors(&credential.link());
+        let ancestors = self.ancestors_of(credential);
         let ends = |link| self.found.contains_key(link) || self.origins.find(link).is_some();
         (!self.is_removed(credential) && ancestors.iter().any(ends)).then(|| KeptCredential {
             credential: credential.clone(),

@@ -53,8 +53,10 @@ impl Sparing<'_> {
         let is_spared_maker = |link: &CredentialLink| link.is_access_key() && self.is_chosen(link);
         let Some(position) = ancestors.iter().rposition(is_spared_maker) else { return false };
         let of_maker = self.theirs.registry.revocation(&ancestors[position]);
+        let of_maker = of_maker.map(|record| self.theirs.at_possible_time(record));
         let is_of_maker = |record: &RevocationRecord| {
             of_maker
+                .as_ref()
                 .is_some_and(|it| (it.index, it.revoked_ms) == (record.index, record.revoked_ms))
         };
         let has_own_reason = match repetition.cause {

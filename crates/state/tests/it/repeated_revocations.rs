@@ -233,6 +233,39 @@ fn a_readmitted_person_loses_only_the_earlier_sessions() {
 }
 
 #[test]
+fn what_a_revoked_person_has_made_after_a_sign_in_to_another_account_ends() {
+    let backup = History::new(CLUSTER_VERSION);
+    let mut lost = backup.fork(2);
+    lost.revoke(Target::Person(person()), &[]);
+    let mut ours = backup.restore();
+    let sign_in = CredentialLink::person(ACCOUNTS[1], ISSUER, "dora");
+    ours.node.apply_command(&Command {
+        author_links: vec![sign_in, CredentialLink::credential(Some(OWNER), SESSION)],
+        authorised_at: ours.view().applied_index(),
+        tenure: ours.tenure,
+        ..command(ours.view().clock().0 + MINUTE, iam::create_access_key("bob", "BYDORA"))
+    });
+    assert!(ours.has_key("BYDORA"));
+    assert!(ours.repeat(&lost).is_empty());
+    assert!(!ours.has_key("BYDORA"));
+}
+
+#[test]
+fn a_revocation_at_a_time_that_was_reset_leaves_later_replacements() {
+    let backup = History::new(CLUSTER_VERSION);
+    let mut lost = backup.fork(2);
+    let now_ms = lost.view().clock().0;
+    lost.try_at(now_ms + 3650 * DAY, &[], iam::create_user(4, "ahead"));
+    lost.revoke(Target::User("ann".into()), &[]);
+    lost.run(Operation::ResetTime(proto::ResetTime { to_ms: now_ms + MINUTE }));
+    let mut ours = backup.restore();
+    ours.make(&[ACCESS_KEYS[0]], iam::create_access_key("ann", "NEW"));
+    assert!(ours.repeat(&lost).is_empty());
+    assert!(!ours.has_key("ANN") && ours.has_key("NEW"));
+    assert!(ours.view().plan_repetition(lost.view()).repetitions.is_empty());
+}
+
+#[test]
 fn only_what_both_histories_had_counts_as_deleted() {
     for version in VERSIONS {
         let mut backup = History::new(version);
