@@ -41,6 +41,10 @@ impl AdminService {
             } else {
                 describe_revocation(&operation)?;
             }
+            // The approvals of an operator are withdrawn only if the state has that certificate.
+            if may_end_operator(&operation) {
+                region.learn_identities().await;
+            }
             region.propose_system_checked(operation).await.map_err(change_failed)?;
             Ok(RepeatRevocationsResponse {})
         })
@@ -71,6 +75,17 @@ impl AdminService {
 
 fn no_revocation() -> Status {
     Status::invalid_argument("the command is no revocation")
+}
+
+fn may_end_operator(operation: &Operation) -> bool {
+    match operation {
+        Operation::RepeatRevocations(op) => {
+            let mut subjects = op.records.iter().filter_map(|record| record.subject.as_ref());
+            subjects.any(|subject| subject.account.is_none())
+        }
+        Operation::RevokeCredentials(op) => op.account.is_none(),
+        _ => false,
+    }
 }
 
 fn check_version(view: &View, operation: &Operation) -> Result<(), Status> {
