@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError
 from identity import people_site
 from identity.test_credentials_command import Certificate, enrol, make_key, works
 from protocols.transit.sign_in import FOR_TOKENS, ISSUER, new_role, register
+from seals.test_dual_control import Team
 from support import archive_sites, health, sessions
 from support.archive_sites import lose_site
 from support.cluster import Cluster, running
@@ -271,6 +272,45 @@ def test_a_person_whom_only_the_source_knows_is_readmitted_by_name(tmp_path):
             site.sign_in(eve)
         node.done("credentials", "readmit", "--person", eve.name)
         assert site.works(site.sign_in(eve))
+
+
+def test_a_repeated_revocation_withdraws_the_share_of_a_holder_who_was_just_seen(tmp_path):
+    settings = {"backup": {"folder": str(tmp_path / "backups")}}
+    with running(settings | {"cluster": {"unseal_members": True}}, size=1) as cluster:
+        [node], team = cluster.nodes, Team(cluster)
+        team.approved("dual-control", "on")
+        older = backup(node, tmp_path / "older")
+        revoke(node, "--certificate", team.bob.files[0])
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+        command = "break-glass", "account-root", ACCOUNT
+        team.approve(*command)
+        salvage(node, newer, "--repeat-revocations", "--yes")
+        assert team.alice.run(*command).returncode != 0
+
+
+def test_the_advice_for_a_piped_backup_says_to_pipe_it_again(tmp_path):
+    with running({"backup": {"folder": str(tmp_path / "backups")}}, size=1) as cluster:
+        [node] = cluster.nodes
+        user = new_user(node)
+        older = backup(node, tmp_path / "older")
+        revoke(node, user.access_key[0])
+        node.client().create_key()
+        newer = backup(node, tmp_path / "newer")
+        restore(cluster, older)
+
+        def with_backup(command):
+            how = {"env": clean_environment(), "capture_output": True, "check": True}
+            return subprocess.run([binary(), *command], input=newer.read_bytes(), **how)
+
+        command = printed_command(salvage(node, newer))[1:]
+        command[command.index(str(newer))] = "/dev/stdin"
+        adding = ["--all" if word == "--repeat-revocations" else word for word in command]
+        assert b"standard input" in with_backup([*adding, "--yes"]).stderr
+        [finding] = health.findings(node, "RevocationsNotRepeated")
+        assert "standard input" in json.dumps(finding)
+        with_backup([*command, "--yes"])
+        assert not works(node, user.access_key)
 
 
 @pytest.mark.release

@@ -22,7 +22,7 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::stored_keys::StoredKeys;
 use crate::view::View;
-pub use advice::{repeating_command, spare_options};
+pub use advice::{note_on_source, repeating_command, spare_options};
 pub use repetition::{Cause, Repetition};
 pub use revocation_commands::REPETITIONS_PER_COMMAND;
 pub use revocations::{KeptCredential, RepetitionPlan};

@@ -12,7 +12,7 @@ use keystead_admin_api::proto::SalvageKeyRequest;
 use keystead_config::SYSTEM_CONFIG;
 use keystead_lifecycle::salvage::seal_requests;
 use keystead_recovery::{History, Survey};
-use keystead_state::salvage::{Loss, repeating_command, spare_options};
+use keystead_state::salvage::{Loss, note_on_source, repeating_command, spare_options};
 use keystead_state::{Revocation, SALVAGE_VERSION, StoredKeys, View};
 use keystead_terminal::output::{self, OutputFormat, escape_controls, print_section};
 use keystead_terminal::prompt::{confirm, eprint_line};
@@ -162,8 +162,9 @@ fn mention_left_revocations(arguments: &SalvageArguments, repeatable: &SourceRev
     options.extend(spare_options(&arguments.spare));
     eprint_line(&format!(
         "warning: what the source has revoked may still work here. Revocations of credentials left: \
-         {}. This command shows a plan, and repeats them:",
-        repeatable.count()
+         {}.{} This command shows a plan, and repeats them:",
+        repeatable.count(),
+        note_on_source(repeatable.source())
     ));
     let command = repeating_command(repeatable.source(), &options);
     eprint_line(&format!("  {}", escape_controls(&command)));

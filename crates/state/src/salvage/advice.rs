@@ -51,6 +51,14 @@ pub fn repeating_command(source: &str, options: &[String]) -> String {
     line
 }
 
+/// Returns a sentence, after a space, if the repeating command needs more than its line.
+pub fn note_on_source(source: &str) -> &'static str {
+    if source != "/dev/stdin" {
+        return "";
+    }
+    " Give the command the backup on standard input again, first with --plan, and then with --yes."
+}
+
 fn shell_word(word: &str) -> String {
     quote(word).unwrap_or_else(|| "PATH".to_owned())
 }

@@ -2,7 +2,7 @@
 
 use keystead_health::{Condition, Finding, Place};
 use keystead_state::proto::LeftRevocations;
-use keystead_state::salvage::{repeating_command, spare_options};
+use keystead_state::salvage::{note_on_source, repeating_command, spare_options};
 use keystead_types::Incarnation;
 
 use crate::health::facts::{Facts, privileged};
@@ -17,9 +17,11 @@ fn finding(left: &LeftRevocations) -> Finding {
         "A salvage from {source:?} has left revocations of credentials, so what was revoked there \
          may work here. Revocations left: {count}."
     );
-    let next = "Repeat them from the same source, or from a later one; the command shows its plan \
-                first. If they were not meant for this cluster, run `keystead cluster \
-                dismiss-revocations`.";
+    let next = format!(
+        "Repeat them from the same source, or from a later one; the command shows its plan first.{} \
+         If they were not meant for this cluster, run `keystead cluster dismiss-revocations`.",
+        note_on_source(source)
+    );
     // Two sources can have the same name, such as /dev/stdin.
     let last_change = last_tenure.map_or(0, |tenure| tenure.last_change);
     let subject =
