@@ -95,6 +95,8 @@ pub const TOKEN_STATUS_VERSION: u32 = 14;
 /// From this cluster version, a group has room for the policies of `keystead key allow`. Also, every
 /// member honours a condition on the change of an inline policy, and analyses earlier policies.
 pub const KEY_USE_VERSION: u32 = 14;
+/// From this cluster version, a reset of the clock also sets back the last uses and sign-ins.
+pub const USES_SET_BACK_VERSION: u32 = 14;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;

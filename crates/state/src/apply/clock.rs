@@ -3,7 +3,7 @@
 use keystead_types::UnixMillis;
 
 use super::execution::{OpResult, done};
-use super::{iam, rotation};
+use super::{iam, last_use, rotation};
 use crate::cluster_versions::CLOCK_LEAP_VERSION;
 use crate::model::{ClockLeap, ClockLeaps, Cluster, DomainKey, Key};
 use crate::proto::{self, Command, Reason};
@@ -52,6 +52,7 @@ pub(super) fn reset(next: &mut Transition<'_>, op: &proto::ResetTime) -> OpResul
     let clock_leaps = cluster.clock_leaps.before(now);
     next.put_cluster(Cluster { clock_leaps, set_back_ms, ..cluster });
     bring_rotations_forward(next);
+    last_use::set_back(next);
     Ok(done())
 }
 

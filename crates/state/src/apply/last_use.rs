@@ -3,6 +3,7 @@
 use keystead_types::UnixMillis;
 
 use super::{OpResult, done, origins, people};
+use crate::cluster_versions::USES_SET_BACK_VERSION;
 use crate::limits::KEY_USES_PER_COMMAND;
 use crate::model::{IdentityUse, KeyUse};
 use crate::proto::{self, Reason};
@@ -46,4 +47,27 @@ pub(super) fn record_last_uses(next: &mut Transition<'_>, op: &proto::RecordKeyU
         }
     }
     Ok(done())
+}
+
+/// Moves the uses and the sign-ins of a wrong time to the clock, or they would hide all later ones.
+pub(super) fn set_back(next: &mut Transition<'_>) {
+    if next.view.cluster_version() < USES_SET_BACK_VERSION {
+        return;
+    }
+    let now = next.view.clock;
+    let of_keys = next.view.last_key_uses.values().filter(|known| known.at > now);
+    for known in Vec::from_iter(of_keys.copied()) {
+        next.put_key_use(KeyUse { at: now, ..known });
+    }
+    let of_identities = next.view.last_identity_uses.values().filter(|known| known.used_at > now);
+    let mut of_identities = Vec::from_iter(of_identities.cloned());
+    // The order of that map differs between members.
+    of_identities.sort_by(|one, other| one.id.cmp(&other.id));
+    for known in of_identities {
+        next.put_identity_use(IdentityUse { used_at: now, ..known });
+    }
+    let people = next.view.people.all().filter(|known| known.signed_in_ms > now.0);
+    for known in Vec::from_iter(people.cloned()) {
+        next.put_person(proto::PersonRecord { signed_in_ms: now.0, ..known });
+    }
 }

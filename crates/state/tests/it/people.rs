@@ -50,6 +50,24 @@ fn the_latest_sign_in_gives_the_name_in_whatever_order_nodes_report() {
 }
 
 #[test]
+fn sign_ins_and_uses_count_again_after_a_reset_of_the_clock() {
+    let mut node = region();
+    let now_ms = node.view.clock().0;
+    let use_at = |node: &mut TestNode, name: &str, time_ms: u64| {
+        let of_key = IdentityUse::new(ACCESS_KEYS[0].into(), UnixMillis(time_ms), "kms".into());
+        let uses = report(&[sign_in(ISSUER, "1", name, 1, time_ms), of_key]);
+        assert_eq!(node.apply_command(&command(time_ms, uses)), done());
+    };
+    use_at(&mut node, "former", now_ms + 3650 * DAY);
+    assert_eq!(node.run(Operation::ResetTime(proto::ResetTime { to_ms: now_ms })), done());
+    node.reload();
+    use_at(&mut node, "ada", now_ms + MINUTE);
+    assert_eq!(subjects_named(&node, "ada"), ["1"]);
+    let last_use = node.view.last_identity_use(ACCESS_KEYS[0]).unwrap();
+    assert_eq!(last_use.used_at, UnixMillis(now_ms + MINUTE));
+}
+
+#[test]
 fn a_person_keeps_the_latest_roles() {
     let mut node = region();
     let reports = Vec::from_iter((0..20).map(|role| sign_in(ISSUER, "1", "", role, role.into())));
