@@ -234,6 +234,30 @@ def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
     assert not encrypts(server, clerk.access_key, key)
 
 
+def test_the_trace_of_a_later_credential_ends_no_honest_session(server, thief, stranger):
+    def trusting(*external_ids):
+        condition = {"StringEquals": {"sts:ExternalId": external_ids}}
+        return json.loads(trust(OTHER_ROOT, Condition=condition))["Statement"]
+
+    key, role = new_key(server), new_role(server, allow("*"), document=text(*trusting("agreed")))
+    admin = new_role(server, allow("*"))
+    session = keys_of(assume(thief.client("sts"), admin))
+    widened = trusting("agreed", "added")
+    for author, statements in [
+        (session, widened),
+        (thief.access_key, [*widened, *json.loads(trust(ROOT))["Statement"]]),
+    ]:
+        server.client("iam", credentials=author).update_assume_role_policy(
+            RoleName=role["RoleName"], PolicyDocument=text(*statements)
+        )
+    honest = assume(server.client("sts", credentials=stranger), role, ExternalId="agreed")
+    go_back(server, thief)
+    narrow = json.loads(output(server.run("audit", "trace", session[0], "--output", "json")))
+    for line in commands_of(narrow):
+        run_line(server, line)
+    assert encrypts(server, keys_of(honest), key)
+
+
 def test_the_enrolment_of_an_accomplice_ends(server, thief):
     accomplice = new_user(server)
     thief.client("iam").put_user_policy(

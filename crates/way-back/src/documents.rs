@@ -178,10 +178,26 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     Some(edit(edited, |key, _| added.contains(&key.to_owned()), lost))
 }
 
-/// Returns `earlier` without the Allows that `later` lacks.
-pub(crate) fn without_lost_allows(earlier: &Value, later: &Value) -> Value {
+/// Returns the clauses that only `later` has. They lack their principals, whose names can change.
+pub(crate) fn additions(earlier: Option<&Value>, later: Option<&Value>) -> BTreeSet<String> {
+    let earlier = clauses(earlier);
+    let added = clauses(later).into_iter().filter(|(key, _)| !earlier.contains_key(key));
+    added.map(|(_, clause)| without_principal(&clause)).collect()
+}
+
+/// Returns `earlier` without the Allows that `later` lacks, if they are among these [`additions`].
+pub(crate) fn without_lost_allows(
+    earlier: &Value,
+    later: &Value,
+    additions: &BTreeSet<String>,
+) -> Value {
     let kept = clauses(Some(later));
-    edit(earlier, |key, clause| is_allow(clause) && !kept.contains_key(key), Vec::new())
+    let is_removed = |key: &str, clause: &Value| {
+        is_allow(clause)
+            && !kept.contains_key(key)
+            && additions.contains(&without_principal(clause))
+    };
+    edit(earlier, is_removed, Vec::new())
 }
 
 fn is_unique_id(name: &str) -> bool {

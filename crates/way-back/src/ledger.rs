@@ -20,6 +20,8 @@ pub(crate) struct Entry {
     pub was_edited: bool,
     /// Whether `wanted` may have parts from an author who was revoked, and so may be the intruder too.
     pub is_doubtful: bool,
+    /// What such authors have added to a policy.
+    pub doubtful_additions: BTreeSet<String>,
     /// The place of the last change, whoever made it.
     pub last_change: usize,
     /// The intruder's value that the last change has replaced.
@@ -246,6 +248,10 @@ impl Ledger {
             return;
         }
         entry.is_doubtful |= self.is_author_revoked;
+        if self.is_author_revoked && setting.is_document() {
+            let added = documents::additions(entry.present.as_ref(), value.as_ref());
+            entry.doubtful_additions.extend(added);
+        }
         let is_edit = setting.is_document() && entry.differs();
         let merged = value.as_ref().filter(|_| is_edit).and_then(|edited| {
             // The editor has read the policy with ARNs in place of unique ids.
@@ -254,7 +260,9 @@ impl Ledger {
             let of_intruder = documents::with_principals(entry.present.as_ref()?, arn_of);
             // The editor may have left out a doubtful Allow on purpose.
             let earlier = entry.wanted.as_ref().map(|wanted| match entry.is_doubtful {
-                true => documents::without_lost_allows(wanted, &of_intruder),
+                true => {
+                    documents::without_lost_allows(wanted, &of_intruder, &entry.doubtful_additions)
+                }
                 false => wanted.clone(),
             });
             documents::merge(
