@@ -76,8 +76,14 @@ async fn state_survives_a_restart_with_a_purged_log() {
     let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     cluster.timings = Timings { snapshot_threshold: 8, trailing_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
-    let acknowledged = create_accounts(&node, 1..60).await;
-    wait_until(|| node.status().purged_index.is_some_and(|purged| purged > 40)).await;
+    let mut acknowledged = create_accounts(&node, 1..60).await;
+    // No snapshot begins while a slow one is written, and only further entries cause the next one.
+    let deadline = test_deadline();
+    while node.status().purged_index.is_none_or(|purged| purged <= 40) {
+        assert!(tokio::time::Instant::now() < deadline, "the log was not purged");
+        let number = acknowledged.len() as u64 + 1;
+        acknowledged.extend(create_accounts(&node, number..number + 1).await);
+    }
     node.shutdown().await.unwrap();
 
     let node = start(&cluster, folder.path()).await;
