@@ -30,8 +30,7 @@ pub(super) fn check(view: &View, command: &Command, operation: &Operation) -> Re
             return Err(Refusal::Stale);
         }
     }
-    if view.cluster_version() >= SPARING_VERSION && is_person_revoked_in_own_account(view, command)
-    {
+    if view.cluster_version() >= SPARING_VERSION && is_person_revoked_in_chain(view, command) {
         return Err(Refusal::Stale);
     }
     match operation.made_credential() {
@@ -40,12 +39,14 @@ pub(super) fn check(view: &View, command: &Command, operation: &Operation) -> Re
     }
 }
 
-/// A person's link has the account of the sign-in, but a chain of sessions may have led to another.
-fn is_person_revoked_in_own_account(view: &View, command: &Command) -> bool {
-    let [person, .., session] = &command.author_links[..] else { return false };
-    let subject = (LinkKind::Person, session.account, person.name.as_str());
-    person.kind() == LinkKind::Person
-        && view.any_revocation(subject, |record| record.index > command.authorised_at)
+/// A person's link has the account of the sign-in, but a chain of sessions may have led to others.
+fn is_person_revoked_in_chain(view: &View, command: &Command) -> bool {
+    let [person, sessions @ ..] = &command.author_links[..] else { return false };
+    let is_revoked_in_account_of = |session: &CredentialLink| {
+        let subject = (LinkKind::Person, session.account, person.name.as_str());
+        view.any_revocation(subject, |record| record.index > command.authorised_at)
+    };
+    person.kind() == LinkKind::Person && sessions.iter().any(is_revoked_in_account_of)
 }
 
 pub(super) fn revoke(

@@ -251,6 +251,22 @@ fn what_a_revoked_person_has_made_after_a_sign_in_to_another_account_ends() {
 }
 
 #[test]
+fn a_change_is_stale_after_any_account_of_its_chain_has_revoked_its_person() {
+    let mut history = History::new(CLUSTER_VERSION);
+    let authorised_at = history.view().applied_index();
+    history.revoke(Target::Person(person()), &[]);
+    let other = ACCOUNTS[1];
+    let author_links = vec![
+        CredentialLink::person(other, ISSUER, "dora"),
+        CredentialLink::credential(Some(OWNER), SESSION),
+        CredentialLink::credential(Some(other), "ASIA0000000000000002"),
+    ];
+    let creation = command(history.view().clock().0, iam::create_access_key("bob", "LATE"));
+    let result = history.node.apply_command(&Command { author_links, authorised_at, ..creation });
+    assert!(matches!(result, OutcomeResult::Stale(_)), "{result:?}");
+}
+
+#[test]
 fn a_revocation_at_a_time_that_was_reset_leaves_later_replacements() {
     let backup = History::new(CLUSTER_VERSION);
     let mut lost = backup.fork(2);
