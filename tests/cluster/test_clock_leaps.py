@@ -145,3 +145,16 @@ def test_a_leap_holds_the_backups_from_before_it(region):
     eventually(
         lambda: all(names(place)[0] > now for place in places), PATIENCE_SECONDS, node.last_words
     )
+
+
+def test_a_use_at_the_wrong_time_hides_no_later_use(region):
+    node = region.cluster.nodes[0]
+    key = node.client().create_key()["KeyMetadata"]["KeyId"]
+    restart_later(region, 400 * DAY)
+    await_leap(node, 400)
+    region.caller(node).ok("GenerateDataKey", {"KeyId": key, "NumberOfBytes": 32})
+    restart_later(region, 0)
+    node.done("cluster", "reset-time", "--yes")
+    node.client().encrypt(KeyId=key, Plaintext=b"x")
+    last_use = node.client().get_key_last_usage(KeyId=key)["KeyLastUsage"]
+    assert last_use["Operation"] == "Encrypt"

@@ -117,5 +117,8 @@ fn counted_use(view: &View, key: &Key, after: UnixMillis) -> Option<LastKeyUse> 
             event_id: None,
         })
     });
-    uses.filter(|counted| counted.at > after).max_by_key(|counted| counted.at)
+    // A reset of the clock leaves the counts of the wrong time.
+    let latest = view.clock().plus(MAX_KEY_USE_SKEW_MS);
+    uses.filter(|counted| counted.at > after && counted.at <= latest)
+        .max_by_key(|counted| counted.at)
 }

@@ -56,7 +56,8 @@ fn sign_ins_and_uses_count_again_after_a_reset_of_the_clock() {
     let use_at = |node: &mut TestNode, name: &str, time_ms: u64| {
         let of_key = IdentityUse::new(ACCESS_KEYS[0].into(), UnixMillis(time_ms), "kms".into());
         let uses = report(&[sign_in(ISSUER, "1", name, 1, time_ms), of_key]);
-        assert_eq!(node.apply_command(&command(time_ms, uses)), done());
+        let set_back_ms = node.view.clock_set_back_ms();
+        assert_eq!(node.apply_command(&Command { set_back_ms, ..command(time_ms, uses) }), done());
     };
     use_at(&mut node, "former", now_ms + 3650 * DAY);
     assert_eq!(node.run(Operation::ResetTime(proto::ResetTime { to_ms: now_ms })), done());
