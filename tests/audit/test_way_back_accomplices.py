@@ -234,15 +234,19 @@ def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
     assert not encrypts(server, clerk.access_key, key)
 
 
-def test_the_trace_of_a_later_credential_ends_no_honest_session(server, thief, stranger):
+@pytest.mark.parametrize("changed", ["Condition", "Action"])
+def test_the_trace_of_a_later_credential_ends_no_honest_session(server, thief, stranger, changed):
     def trusting(*external_ids):
         condition = {"StringEquals": {"sts:ExternalId": external_ids}}
         return json.loads(trust(OTHER_ROOT, Condition=condition))["Statement"]
 
-    key, role = new_key(server), new_role(server, allow("*"), document=text(*trusting("agreed")))
+    first, widened = trusting("agreed"), trusting("agreed", "added")
+    if changed == "Action":
+        first = json.loads(trust(OTHER_ROOT))["Statement"]
+        widened = [first[0] | {"Action": "sts:*"}]
+    key, role = new_key(server), new_role(server, allow("*"), document=text(*first))
     admin = new_role(server, allow("*"))
     session = keys_of(assume(thief.client("sts"), admin))
-    widened = trusting("agreed", "added")
     for author, statements in [
         (session, widened),
         (thief.access_key, [*widened, *json.loads(trust(ROOT))["Statement"]]),

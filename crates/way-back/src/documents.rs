@@ -8,6 +8,7 @@ use keystead_types::PARTITION;
 use serde_json::{Value, json};
 
 use crate::event::{account_of, items, text};
+use crate::setting::Kind;
 
 /// A statement whose clauses would be larger together is divided only by its principals.
 const MAX_BYTES_OF_CLAUSES: usize = 200_000;
@@ -178,11 +179,18 @@ pub(crate) fn merge(earlier: Option<&Value>, of_intruder: &Value, edited: &Value
     Some(edit(edited, |key, _| added.contains(&key.to_owned()), lost))
 }
 
-/// Returns the clauses that only `later` has. They lack their principals, whose names can change.
+/// Returns a text for a clause that stays the same if a user or a role gets another name.
+fn lasting_text(clause: &Value) -> String {
+    let name = text(&clause["Principal"]["AWS"]);
+    let can_change = is_unique_id(name) || Kind::of_principal(name).is_some();
+    if can_change { without_principal(clause) } else { clause.to_string() }
+}
+
+/// Returns the [`lasting_text`] of each clause that only `later` has.
 pub(crate) fn additions(earlier: Option<&Value>, later: Option<&Value>) -> BTreeSet<String> {
     let earlier = clauses(earlier);
     let added = clauses(later).into_iter().filter(|(key, _)| !earlier.contains_key(key));
-    added.map(|(_, clause)| without_principal(&clause)).collect()
+    added.map(|(_, clause)| lasting_text(&clause)).collect()
 }
 
 /// Returns `earlier` without the Allows that `later` lacks, if they are among these [`additions`].
@@ -193,9 +201,7 @@ pub(crate) fn without_lost_allows(
 ) -> Value {
     let kept = clauses(Some(later));
     let is_removed = |key: &str, clause: &Value| {
-        is_allow(clause)
-            && !kept.contains_key(key)
-            && additions.contains(&without_principal(clause))
+        is_allow(clause) && !kept.contains_key(key) && additions.contains(&lasting_text(clause))
     };
     edit(earlier, is_removed, Vec::new())
 }
