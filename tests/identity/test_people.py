@@ -5,6 +5,7 @@ import json
 import random
 
 import pytest
+from botocore.exceptions import ClientError
 from identity.people_site import ISSUER, Person, running_site
 from support import sessions
 from support.audit_trail import keystead
@@ -132,10 +133,11 @@ def test_the_name_of_a_person_hides_no_user_and_other_names_find_sessions(site):
 
 
 def test_the_trace_of_a_deleted_user_does_not_follow_a_person_of_that_name(site):
-    user, key = new_user(site.node, allow("*")), new_key(site)
+    user, key = new_user(site.node), new_key(site)
     namesake = site.sign_in(Person(unique_name("sub"), None), role_session_name=user.name)
-    for credentials in user.access_key, namesake:
-        encrypt(site, credentials, key)
+    encrypt(site, namesake, key)
+    with pytest.raises(ClientError, match="AccessDenied"):
+        encrypt(site, user.access_key, key)
     site.run("user", "delete", user.name, "--yes")
     traced = site.run("audit", "trace", "--principal", user.name, "--output", "json").stdout
     assert user.access_key[0] in traced and namesake[0] not in traced

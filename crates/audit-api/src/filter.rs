@@ -85,11 +85,10 @@ impl Filter {
         texts.filter(|text| Person::is_valid_name(text))
     }
 
-    /// Returns the conditions for the successful calls with this term, in the filter's account.
-    pub fn successful_calls_with(&self, term: Term) -> Vec<Vec<Term>> {
-        let mut conditions = vec![vec![term], vec![Term(Field::Result, "Success".to_owned())]];
-        conditions.extend(self.account.clone().map(|account| vec![Term(Field::Account, account)]));
-        conditions
+    /// Returns the conditions for the calls that have all these terms, in the filter's account.
+    pub fn calls_with(&self, terms: impl IntoIterator<Item = Term>) -> Vec<Vec<Term>> {
+        let of_account = self.account.clone().map(|account| Term(Field::Account, account));
+        terms.into_iter().chain(of_account).map(|term| vec![term]).collect()
     }
 
     /// # Errors

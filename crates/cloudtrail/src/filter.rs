@@ -56,7 +56,7 @@ impl CloudTrail {
         filter: &Filter,
         reader: Reader,
     ) -> bool {
-        let conditions = filter.successful_calls_with(Term(Field::AssignedName, name.to_owned()));
+        let conditions = filter.calls_with([Term(Field::AssignedName, name.to_owned())]);
         let mut query = Query { conditions, limit: 1, ..Query::default() };
         loop {
             let page = self.search(query.clone(), reader, Wanted::Records).await.page;

@@ -50,14 +50,16 @@ impl Directory for PeopleInFiles {
     }
 }
 
-/// Only a successful call counts, because anybody with an account at the provider can cause a denial.
+/// A person needs a successful call, because anybody with an account at the provider can cause a denial.
 fn look_up(name: &str, filter: &Filter, search: impl Fn(&Query) -> Result<Page>) -> Result<Name> {
-    let query_for = |field, value: String| {
-        let conditions = filter.successful_calls_with(Term(field, value));
-        Query { conditions, limit: PAGE_RECORDS, ..Query::default() }
+    let query_for = |terms: Vec<Term>| Query {
+        conditions: filter.calls_with(terms),
+        limit: PAGE_RECORDS,
+        ..Query::default()
     };
+    let success = Term(Field::Result, "Success".to_owned());
     let mut found = Name::default();
-    let mut query = query_for(Field::PersonName, name.to_ascii_lowercase());
+    let mut query = query_for(vec![Term(Field::PersonName, name.to_ascii_lowercase()), success]);
     loop {
         let page = search(&query)?;
         let records = page.records.iter().filter_map(|one| Record::parse(one.line.as_bytes()));
@@ -68,7 +70,7 @@ fn look_up(name: &str, filter: &Filter, search: impl Fn(&Query) -> Result<Page>)
         }
     }
     if !found.people.is_empty() {
-        let calls = search(&query_for(Field::AssignedName, name.to_owned()))?;
+        let calls = search(&query_for(vec![Term(Field::AssignedName, name.to_owned())]))?;
         found.is_of_user_or_role = !calls.records.is_empty();
     }
     Ok(found)
