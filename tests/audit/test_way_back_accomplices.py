@@ -234,6 +234,24 @@ def test_the_trace_of_a_later_credential_gives_no_access_back(server, thief):
     assert not encrypts(server, clerk.access_key, key)
 
 
+def test_the_trace_of_a_later_credential_gives_no_access_to_its_key(server, thief, stranger):
+    key, alias = new_key(server), f"alias/{unique_name()}"
+    server.client().create_alias(AliasName=alias, TargetKeyId=key)
+    opened = text(statement(), statement(Principal={"AWS": OTHER_ROOT}))
+    thief.client().put_key_policy(KeyId=key, Policy=opened)
+    session = keys_of(thief.client("sts").get_session_token())
+    kms = server.client(credentials=session)
+    trap = kms.create_key(Policy=text(statement()))["KeyMetadata"]["Arn"]
+    kms.update_alias(AliasName=alias, TargetKeyId=trap)
+    go_back(server, thief)
+    own = text(statement(), statement(Principal={"AWS": new_user(server).arn}))
+    server.client().put_key_policy(KeyId=trap, Policy=own)
+    narrow = json.loads(output(server.run("audit", "trace", session[0], "--output", "json")))
+    for line in commands_of(narrow):
+        run_line(server, line)
+    assert not encrypts(server, stranger, trap)
+
+
 @pytest.mark.parametrize("changed", ["Condition", "Action"])
 def test_the_trace_of_a_later_credential_ends_no_honest_session(server, thief, stranger, changed):
     def trusting(*external_ids):

@@ -162,7 +162,10 @@ fn inherit_policy(ledger: &mut Ledger, key: &str, earlier_key: &str) {
         && let Some(entry) = ledger.entries.get_mut(&KeyPart::Policy.of(key))
     {
         entry.wanted = Some(documents::union(entry.wanted.as_ref(), &policy));
-        entry.is_doubtful |= is_doubtful;
+        if is_doubtful {
+            entry.is_doubtful = true;
+            entry.doubtful_additions.extend(documents::additions(None, Some(&policy)));
+        }
     }
 }
 
