@@ -11,7 +11,7 @@ from manual.prepared_site import commands
 from manual.team_site import CONSOLE, OUTSIDE, TEAM, Team, Visitor
 from manual.test_production import Namespaces
 from playwright.sync_api import sync_playwright
-from support.pages import blocks
+from support.pages import blocks, shown
 
 pytestmark = pytest.mark.long
 SIGN_IN, SIGN_OUT = "Sign in on the command line", "Sign out on the command line"
@@ -186,9 +186,12 @@ def test_a_revoked_person_is_out_and_cannot_renew(team, browser, colleague, text
     dev = Visitor(browser, "dev")
     dev.sign_in()
     subject = json.loads(colleague.read(RECORD))["Renewal"]["Subject"]
-    assert subject in team.site.on_laptop(*commands(TEAM, "Who has signed in"))
-    blocks = text(LEAK, "A person who signs in")
-    revoke, readmit = (block.replace("dora@shop.example", "dev") for block in blocks)
+    [(listing, printed)] = shown(*text(TEAM, "Who has signed in"))
+    people = team.site.on_laptop(listing)
+    assert printed.splitlines()[0].split() in [line.split() for line in people.splitlines()]
+    assert subject in people
+    steps = text(LEAK, "A person who signs in")
+    revoke, readmit = (block.replace("dora@shop.example", "dev") for block in steps)
     assert subject in team.site.on_laptop(revoke)
     dev.click("Command line")
     assert "Your session has ended" in dev.text
