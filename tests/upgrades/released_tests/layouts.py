@@ -13,6 +13,7 @@ PACKAGED = "they build the release's own packages and images"
 LONG = "only the release's long checks ran them, with other builds or large servers"
 VERSION = "they assert the release's own version or cluster version"
 REFERENCE = "they compare all commands or metrics with the release's manual, so any addition fails"
+EXAMPLES = "they must know each example in today's help, so any new command fails"
 ALL_METRICS = (
     "monitoring/test_prometheus.py::test_names_are_as_prometheus_recommends_and_the_old_ones_stay"
 )
@@ -66,6 +67,10 @@ class OneProject(Layout):
                 *(f"seals/{test}" for test in DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["cli/test_reference.py", ALL_METRICS],
+            EXAMPLES: [
+                "cli/test_examples.py::test_on_a_development_node",
+                "cli/test_examples.py::test_on_a_server",
+            ],
             "they run the tests of an earlier release": ["upgrades/test_released_tests.py"],
         }
 
