@@ -89,8 +89,10 @@ impl Report {
 
     pub fn print(&self, title: &str) -> Result<()> {
         let ended = Vec::from_iter(self.0.ended.iter().map(row));
+        let used = Vec::from_iter(ended.iter().filter(|row| !row["LastUsed"].is_null()).cloned());
         let tables = [
-            (title, &["Id", "Kind", "Owner", "MadeBy", "LastUsed"][..], ended),
+            (title, &["Id", "Kind", "Owner", "MadeBy"][..], ended),
+            ("Of those, these were in use", &["Id", "Owner", "LastUsed"], used),
             (
                 "Credentials that are spared",
                 &["Id", "Kind", "Owner", "IsSecretSeen", "LastUsed"],
