@@ -187,8 +187,11 @@ def test_a_node_that_missed_much_gets_a_snapshot(forgetful, generated):
     away.kill()
     before = leader.status()["AppliedIndex"]
     fill(leader, "TagResource", messages, missed)
-    after = leader.status()
-    assert after["AppliedIndex"] - before >= missed and after["PurgedIndex"] > before
+    assert leader.status()["AppliedIndex"] - before >= missed
+    # The leader makes its snapshot, and then purges its log, in the background.
+    eventually(
+        lambda: (leader.status()["PurgedIndex"] or 0) > before, SETTLE_SECONDS, leader.status
+    )
     late = leader.client().create_key()["KeyMetadata"]["KeyId"]
     away.start()
     assert away.metric(INSTALLED) >= 1
