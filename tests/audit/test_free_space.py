@@ -32,7 +32,7 @@ def disk(tmp_path):
     options = ["-t", "tmpfs", "-o", f"size={DISK_BYTES}"]
     subprocess.run(["mount", *options, "keystead-test", folder], check=True)
     yield folder
-    # The test restore of a backup runs in a process of its own, which may outlast its node.
+    # The test restore of a backup runs in a process of its own, which ends a moment after its node.
     subprocess.run(["umount", "--lazy", folder], check=True)
 
 

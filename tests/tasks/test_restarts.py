@@ -1,9 +1,5 @@
 """A job that restarts goes on where it was, and does no harm."""
 
-import contextlib
-import os
-import pathlib
-import signal
 import time
 
 import pytest
@@ -34,18 +30,6 @@ def test_the_lag_of_the_archive_grows_while_its_job_fails(tmp_path, faults):
         await_archived(node)
 
 
-def kill_with_children(process):
-    """Kills a node as systemd does. Its test restore is a child, which would otherwise go on."""
-    process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-    for folder in pathlib.Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if f"\nPPid:\t{process.pid}\n".encode() in (folder / "status").read_bytes():
-                os.kill(int(folder.name), signal.SIGKILL)
-    process.kill()
-    process.wait()
-
-
 def test_a_backup_whose_test_was_interrupted_is_tested_later(tmp_path):
     folder = tmp_path / "backups"
     node = Server(tmp_path, {"backup": {"folder": str(folder)}}).initialise()
@@ -57,7 +41,8 @@ def test_a_backup_whose_test_was_interrupted_is_tested_later(tmp_path):
         while not any(folder.glob("*.backup")):
             assert node.process.poll() is None, node.output()
             time.sleep(0.002)
-        kill_with_children(node.process)
+        node.process.kill()
+        node.process.wait()
         # The samples stay until the backup has passed its test.
         return any(folder.glob("*.samples"))
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::destination::CopyDestination;
 use crate::retention::RetentionRule;
@@ -16,6 +17,10 @@ use crate::test_outcome::TestOutcome;
 /// The extension of the file with check values for a backup's keys. A successful test restore
 /// deletes the file, so a backup that still has one is unverified.
 pub const SAMPLES_EXTENSION: &str = "samples";
+/// The extension of the temporary directory of a test restore.
+pub const SCRATCH_EXTENSION: &str = "rehearsal";
+/// Tells a test restore the process id of the node that has started it.
+const NODE_VARIABLE: &str = "KEYSTEAD_INTERNAL_NODE_PROCESS";
 
 #[derive(Debug, Clone)]
 pub struct Schedule {
@@ -54,6 +59,8 @@ impl Schedule {
     pub(crate) async fn rehearse(&self, arguments: Vec<OsString>) -> Result<(), TestFailure> {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.test_restore_args).args(arguments).stdin(Stdio::null());
+        command.env(NODE_VARIABLE, std::process::id().to_string());
+        // `end_with_node` relies on one thread that both starts the process and waits for it.
         let running = keystead_background::spawn_at_low_priority(move || command.output());
         let output = running.await??;
         if output.status.success() {
@@ -67,4 +74,20 @@ impl Schedule {
             error: io::Error::other(format!("its test restore failed: {cause}")),
         })
     }
+}
+
+/// Makes Linux kill this process when the node that has started it ends. Otherwise it would share its
+/// temporary directory with the test restore of the restarted node. Does nothing if no node has started it.
+///
+/// The calling thread must live as long as the process.
+///
+/// # Errors
+/// The node has ended already, or the kernel refuses the request.
+pub fn end_with_node() -> io::Result<()> {
+    let Some(node) = std::env::var_os(NODE_VARIABLE) else { return Ok(()) };
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    if node != std::os::unix::process::parent_id().to_string().as_str() {
+        return Err(io::Error::other("the node that has started this test restore has ended"));
+    }
+    Ok(())
 }

@@ -19,7 +19,7 @@ use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failur
 use super::owner::{BackupOwner, file_names};
 use crate::restore_check::encode_samples;
 use crate::retention::{Candidate, RetentionRule, Selection};
-use crate::schedule::{SAMPLES_EXTENSION, Schedule};
+use crate::schedule::{SAMPLES_EXTENSION, SCRATCH_EXTENSION, Schedule};
 use crate::upkeep::{self, MAX_RETRY_DELAY, Removal, Series, Step, Writing};
 
 const PARTIAL_EXTENSION: &str = "part";
@@ -127,11 +127,8 @@ impl Series for Backups<'_> {
         let removing = spawn_blocking(move || {
             let mut result = Ok(Removal::Done);
             for path in selection.expired {
-                match remove_if_exists(&path) {
-                    Ok(()) => drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION))),
-                    Err(error) => {
-                        result = Err(io::Error::other(format!("{}: {error}", path.display())));
-                    }
+                if let Err(error) = remove_backup(&path) {
+                    result = Err(error);
                 }
             }
             result
@@ -181,6 +178,21 @@ fn create_backup(folder: &BackupDir, region: &RegionServer, view: &View) -> io::
     }
     tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
     Ok(path)
+}
+
+/// Removes a backup with its samples, and with the copy of the state that an interrupted test restore
+/// has left. That copy goes first, because only the backup's name leads to it.
+fn remove_backup(path: &Path) -> io::Result<()> {
+    let with_name =
+        |name: &Path, error: io::Error| io::Error::other(format!("{}: {error}", name.display()));
+    let scratch = path.with_added_extension(SCRATCH_EXTENSION);
+    match fs::remove_dir_all(&scratch) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        removed => removed.map_err(|error| with_name(&scratch, error))?,
+    }
+    remove_if_exists(path).map_err(|error| with_name(path, error))?;
+    drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
+    Ok(())
 }
 
 /// Removes the partial backups that crashes have left. If that fails, the next backup tries again.

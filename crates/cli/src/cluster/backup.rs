@@ -12,6 +12,7 @@ use keystead_admin_api::proto;
 use keystead_atomic_file::Draft;
 use keystead_backups::archive::SegmentName;
 use keystead_backups::restore_check::{self, TestOutcome, TestRestoreError};
+use keystead_backups::schedule::{SAMPLES_EXTENSION, SCRATCH_EXTENSION, end_with_node};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::seal::Seal;
 use keystead_install::ConfigArguments;
@@ -223,6 +224,7 @@ async fn rehearse(arguments: &RehearseArguments) -> Result<()> {
 
 /// Returns the number of keys that were used.
 async fn run_test_restore(arguments: &RehearseArguments) -> Result<usize> {
+    end_with_node()?;
     let config = arguments.config.harden_and_load()?;
     let path = &arguments.file;
     let archive = if archive::is_place(path) {
@@ -237,9 +239,9 @@ async fn run_test_restore(arguments: &RehearseArguments) -> Result<usize> {
             let owner = sha256(format!("{} {}", config.name, archive.folder.location).as_bytes());
             let folder =
                 &config.backups.as_ref().context("the test of an archive needs backup.folder")?.dir;
-            folder.join(format!("{}.rehearsal", lower_hex(&owner[..8])))
+            folder.join(format!("{}.{SCRATCH_EXTENSION}", lower_hex(&owner[..8])))
         }
-        None => path.with_added_extension("rehearsal"),
+        None => path.with_added_extension(SCRATCH_EXTENSION),
     };
     // Remove the leftovers of an interrupted test restore.
     drop(fs::remove_dir_all(&scratch));
@@ -252,7 +254,7 @@ async fn run_test_restore(arguments: &RehearseArguments) -> Result<usize> {
         eprint_line("it took longer than an hour");
         std::process::exit(1);
     });
-    let samples = path.with_extension("samples");
+    let samples = path.with_extension(SAMPLES_EXTENSION);
     let used = match archive {
         Some(archive) => {
             restore_check::restore_archive_and_verify(
