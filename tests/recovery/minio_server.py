@@ -1,12 +1,12 @@
 """A MinIO on the loopback address, with a private CA and a bucket under Object Lock."""
 
 import contextlib
-import socket
 import subprocess
 
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from support import ports
 from support.certificates import Authority
 from support.node import clean_environment, eventually
 from support.object_store import BUCKET, LOCK
@@ -26,8 +26,7 @@ class Minio:
         certs = folder / "certs"
         certs.mkdir()
         authority.issue(addresses=[HOST]).write(certs / "public.crt", certs / "private.key")
-        with socket.create_server((HOST, 0)) as free:
-            self.address = f"{HOST}:{free.getsockname()[1]}"
+        self.address = f"{HOST}:{ports.take(1)[0]}"
         self.endpoint = f"https://{self.address}"
 
     def start(self, key):

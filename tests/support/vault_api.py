@@ -8,6 +8,7 @@ import socket
 import subprocess
 
 import urllib3
+from support import ports
 from support.node import binary, clean_environment, eventually
 
 # A node generates RSA keys at a low priority. On a busy machine, 4096 bits can take over a minute.
@@ -25,8 +26,7 @@ def lasting_token(node, user):
 
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
+    return ports.take(1)[0]
 
 
 def is_listening(port):
