@@ -6,13 +6,13 @@ import json
 import os
 import re
 import signal
-import socket
 import ssl
 import subprocess
 import time
 import urllib.parse
 import urllib.request
 
+from support import ports
 from support.oidc import certified
 
 PASSWORD = "only-for-this-test"
@@ -47,15 +47,10 @@ REALM = {
 }
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
 class Keycloak:
     def __init__(self, folder, address="127.0.0.1"):
         self.folder, self.ca = folder, folder / "ca.pem"
-        self.port, self.admin_port = free_port(), free_port()
+        self.port, self.admin_port = ports.take(2)
         self.address, self.host = address, f"{address}:{self.port}"
         self.variables = {
             "PATH": f"{folder}/bin:{os.environ['PATH']}",
