@@ -11,6 +11,7 @@ PROGRAMS_OF_TESTS="git:git python3:python3 venv:python3-venv openssl:openssl pgr
   softhsm2-util:softhsm2 pkcs11-tool:opensc tinyproxy:tinyproxy-bin faketime:faketime"
 ENGINE="dockerd:docker.io docker:docker-cli docker-compose:docker-compose debootstrap:debootstrap
   gpg-agent:gnupg ip:iproute2 curl:curl jq:jq"
+HEADLESS_SHELL="chromium-headless-shell:chromium-headless-shell"
 JAVA="javac:default-jdk-headless mvn:maven"
 # What the tests in a folder need besides, unless they are marked `core`.
 # shellcheck disable=SC2034
@@ -18,7 +19,7 @@ declare -A PROGRAMS_OF=(
   [cli]="ssh-keygen:openssh-client"
   [clients]="node:nodejs npm:npm /usr/bin/aws:awscli ip:iproute2 curl:curl jq:jq"
   [cluster]="ip:iproute2"
-  [console]="chromium:chromium npm:npm"
+  [console]="$HEADLESS_SHELL npm:npm"
   [deploy/helm]="dpkg-deb:dpkg strip:binutils"
   [deploy/packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
   [deploy/rendering]="curl:curl jq:jq"
@@ -30,7 +31,7 @@ declare -A PROGRAMS_OF=(
     /usr/libexec/tangd:tang socat:socat curl:curl jq:jq"
   [protocols/transit]="$JAVA"
   [server]="strace:strace"
-  [sign_in]="chromium:chromium npm:npm"
+  [sign_in]="$HEADLESS_SHELL npm:npm"
 )
 # Not every distribution has these. Another package brings the program, or its test is skipped.
 OPTIONAL_PACKAGES=" awscli docker-cli promtool "

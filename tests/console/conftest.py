@@ -1,12 +1,11 @@
 """Three nodes, and a browser in which a user of their first account has opened the console."""
 
 import contextlib
-import shutil
 import uuid
 
 import pytest
 from console.browsing import Console, Tab
-from playwright.sync_api import sync_playwright
+from support.browser import headless_shell
 from support.cluster import running
 from support.people import new_user
 
@@ -33,8 +32,8 @@ def kms(node):
 
 @pytest.fixture(scope="module")
 def browser():
-    with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=shutil.which("chromium"))
+    with headless_shell() as browser:
+        yield browser
 
 
 @pytest.fixture

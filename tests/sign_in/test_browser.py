@@ -1,13 +1,12 @@
 """The team's console in Chromium: its new pages, and what a page of another site can do to it."""
 
 import html
-import shutil
 
 import pytest
 from console.browsing import HOSTILE, Tab
-from playwright.sync_api import sync_playwright
 from sign_in.team import ADMINISTRATORS, AUDITORS
 from sign_in.visitor import address
+from support.browser import headless_shell
 from support.oidc import Site
 
 
@@ -25,8 +24,8 @@ class VisitorsTab(Tab):
 
 @pytest.fixture(scope="module")
 def browser():
-    with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=shutil.which("chromium"))
+    with headless_shell() as browser:
+        yield browser
 
 
 @pytest.fixture
