@@ -1,5 +1,5 @@
 //! Finds the commit that the program is built from. No other crate knows it at compile time, so a
-//! new commit rebuilds only this crate.
+//! new commit rebuilds only this crate. Also chooses how the development build is linked.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,6 +10,7 @@ const REPO_ROOT: &str = "../..";
 const COMMIT_DIGITS: usize = 12;
 
 fn main() {
+    link_development_build_at_a_fixed_address();
     println!("cargo:rerun-if-env-changed=KEYSTEAD_COMMIT");
     println!("cargo:rerun-if-changed=commit");
     let given = env::var("KEYSTEAD_COMMIT").ok().filter(|given| !given.is_empty());
@@ -22,6 +23,16 @@ fn main() {
         None => commit_from_archive().or_else(commit_from_checkout),
     };
     println!("cargo:rustc-env=KEYSTEAD_BUILT_FROM={}", commit.as_deref().unwrap_or("unknown"));
+}
+
+/// Without optimisation, a position-independent program has 600,000 relocations. They cause half of
+/// the page faults of a short command, and the tests run many thousands of such commands.
+fn link_development_build_at_a_fixed_address() {
+    let is_unoptimised = env::var("OPT_LEVEL").is_ok_and(|level| level == "0");
+    let is_gnu_linux = env::var("TARGET").is_ok_and(|target| target.ends_with("-linux-gnu"));
+    if is_unoptimised && is_gnu_linux {
+        println!("cargo:rustc-link-arg-bins=-no-pie");
+    }
 }
 
 /// Reads the file `commit`, which `git archive` fills in (see `.gitattributes`).
