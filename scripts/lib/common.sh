@@ -67,13 +67,16 @@ cargo_in() {
   env --chdir="$1" cargo "${@:2}"
 }
 
+# Cargo's options for the build that is tested. .ci/run names a file with further settings.
+TEST_BUILD_OPTIONS=(${TEST_BUILD_CONFIG:+"--config=$TEST_BUILD_CONFIG"})
+
 # build_tested: builds the program and the checks, and exports KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both
 # name some that are built.
 build_tested() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
   [ -z "${KEYSTEAD_BIN:-}${KEYSTEAD_HARNESS:-}" ] ||
     say "building, because only one of KEYSTEAD_BIN and KEYSTEAD_HARNESS is set"
-  cargo_in "$ROOT" build --bins --examples
+  cargo_in "$ROOT" build --bins --examples "${TEST_BUILD_OPTIONS[@]}"
   KEYSTEAD_BIN="$(binary)" KEYSTEAD_HARNESS="$(harness)"
   export KEYSTEAD_BIN KEYSTEAD_HARNESS
 }

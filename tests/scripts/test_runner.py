@@ -49,6 +49,15 @@ def test_ci_runs_each_test_once_and_goes_on_after_a_failure(clone, failing):
     assert ran(clone) == {"rust", "core", "lint", "extra"}
 
 
+def test_ci_builds_the_program_and_the_rust_tests_with_the_same_settings(clone):
+    with (clone.root / "scripts/lib/common.sh").open("a") as file:
+        file.write('cargo_in() { printf "%s\\n" "$@" | grep optimised >>"$ROOT/settings"; }\n')
+    done = ci(clone)
+    assert done.returncode == 0, done.stdout
+    settings = set((clone.root / "settings").read_text().splitlines())
+    assert settings == {f"--config={clone.root}/.ci/optimised.toml"}
+
+
 def test_after_the_deadline_the_promises_are_tested_and_the_rest_is_named(clone):
     done = ci(clone, "--deadline=0")
     assert (done.returncode, ran(clone)) == (0, {"core"}), done.stdout
