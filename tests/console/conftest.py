@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 from console.browsing import Console, Tab
-from support.browser import headless_shell
+from support.browser import headless_shell  # noqa: F401
 from support.cluster import running
 from support.people import new_user
 
@@ -28,12 +28,6 @@ def node(cluster):
 @pytest.fixture(scope="module")
 def kms(node):
     return node.client(retries={"total_max_attempts": 5})
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with headless_shell() as browser:
-        yield browser
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 from console.browsing import HOSTILE, Tab
 from sign_in.team import ADMINISTRATORS, AUDITORS
 from sign_in.visitor import address
-from support.browser import headless_shell
+from support.browser import headless_shell  # noqa: F401
 from support.oidc import Site
 
 
@@ -20,12 +20,6 @@ class VisitorsTab(Tab):
     def _check_request(self, request):
         if not request.url.startswith(f"{self.provider.url}/authorize?"):
             super()._check_request(request)
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with headless_shell() as browser:
-        yield browser
 
 
 @pytest.fixture
