@@ -14,7 +14,7 @@ use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
 use crate::common::{
-    TestCluster, check_state, create_account, creation_index, rows, test_deadline,
+    TestCluster, check_state, create_account, creation_index, rows, test_deadline, wait_until,
 };
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal;
@@ -162,6 +162,8 @@ async fn workload(folder: &DataDir) {
             report.write_all(format!("{number} {index}\n").as_bytes()).unwrap();
         }
     }
+    // The snapshot and the purge run in the background, and have crash points too.
+    wait_until(|| node.status().purged_index.is_some()).await;
     node.shutdown().await.unwrap();
 }
 

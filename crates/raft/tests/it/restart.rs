@@ -5,7 +5,9 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::{TestCluster, check_state, create_account, is_done, rows, test_deadline};
+use crate::common::{
+    TestCluster, check_state, create_account, is_done, rows, test_deadline, wait_until,
+};
 use keystead_raft::traits::Store;
 use keystead_raft::{
     Node, OpenError, ProposeError, RocksStore, SnapshotStore, StartError, Timings,
@@ -204,12 +206,4 @@ fn damage_middle_of_wal(folder: &Path) {
     file.read_exact(&mut bytes).unwrap();
     file.seek(SeekFrom::Start(middle)).unwrap();
     file.write_all(&bytes.map(|byte| byte ^ 0xff)).unwrap();
-}
-
-async fn wait_until(mut reached: impl FnMut() -> bool) {
-    let deadline = test_deadline();
-    while !reached() {
-        assert!(tokio::time::Instant::now() < deadline, "it did not happen");
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
 }

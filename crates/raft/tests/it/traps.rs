@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::common::{
     PLAINTEXT_MARKER, TestCluster, access_key, check_state, command, create_account,
-    creation_index, is_done, rows, test_deadline, tick,
+    creation_index, is_done, rows, test_deadline, tick, wait_until,
 };
 use futures::FutureExt;
 use keystead_raft::traits::{Column, Order, Store};
@@ -464,12 +464,4 @@ fn column_bytes(store: &SimStore, column: Column) -> usize {
     let everything = (Bound::Unbounded, Bound::Unbounded);
     let rows = store.scan(column, everything, Order::Ascending, usize::MAX).unwrap();
     rows.iter().map(|(key, value)| key.len() + value.len()).sum()
-}
-
-async fn wait_until(mut reached: impl FnMut() -> bool) {
-    let deadline = test_deadline();
-    while !reached() {
-        assert!(Instant::now() < deadline, "it did not happen");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }

@@ -138,6 +138,14 @@ pub fn test_deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
+pub async fn wait_until(mut reached: impl FnMut() -> bool) {
+    let deadline = test_deadline();
+    while !reached() {
+        assert!(Instant::now() < deadline, "it did not happen");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
 /// Returns all rows in plaintext.
 pub fn rows(view: &View) -> Vec<(Vec<u8>, Vec<u8>)> {
     view.rows().collect()
