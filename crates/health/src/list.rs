@@ -147,6 +147,8 @@ conditions! {
     HealingWaits: Critical, Member, "docs/operate/members.md#a-database-is-damaged";
     /// The node has set a damaged database aside, which still takes space.
     DataSetAside: Warning, Member, "docs/operate/members.md#a-database-is-damaged";
+    /// Healing has removed a machine whose disk still has the cluster's keys.
+    RemovedDiskHasKeys: Warning, Cluster, "docs/operate/members.md#if-somebody-else-may-get-a-disk";
     /// The setting `cluster.heal` is off.
     HealingOff: Advice, Member, "docs/operate/members.md#healing";
 
@@ -169,6 +171,12 @@ conditions! {
     NodeRenewalOff: Advice, Member, "docs/operate/certificates.md#turn-renewal-on";
     /// The node should renew its certificate, but the cluster has no issuer for it.
     NodeIssuerMissing: Warning, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
+    /// The node could not make a certificate that passes its check, and keeps its present one.
+    NodeRenewalFails: Warning, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
+    /// The node's issuer is from 0.6.0, and some TLS libraries refuse its chain.
+    NodeIssuerOutdated: Advice, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
+    /// The cluster's state has the issuers of its machines, so every backup has them too.
+    IssuersInBackups: Advice, Cluster, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
     /// An operator's certificate expires soon, or has just expired.
     OperatorCertificateExpires: Warning, Cluster, "docs/operate/certificates.md#if-a-profile-has-expired";
     /// The cluster does not renew the certificates of operators.
