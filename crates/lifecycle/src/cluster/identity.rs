@@ -119,6 +119,8 @@ pub fn read_member_claim(name: &str, data_dir: &Path) -> io::Result<MemberClaim>
 
 /// Loads this node's key and certificates. If the files are missing, generates a key and has the
 /// cluster's CA issue a certificate for it. Creates that CA first if the state has none.
+///
+/// A node that heals also replaces damaged files, if it can tell that the cluster's CA has made them.
 pub fn ensure_identity<'a>(
     region: &'a RegionServer,
     data_dir: &'a Path,
@@ -132,6 +134,16 @@ pub fn ensure_identity<'a>(
                 Err(IdentityFileError::InvalidFiles {
                     cause: IdentityError::WrongNode(_), ..
                 }) => {}
+                Err(error)
+                    if region.node().is_healing_enabled()
+                        && has_files_of_cluster_ca(region, data_dir) =>
+                {
+                    let cause = match error {
+                        IdentityFileError::InvalidFiles { cause, .. } => cause.to_string(),
+                        other => other.to_string(),
+                    };
+                    tracing::warn!(%cause, "the files of this member's certificate are damaged, so it makes new ones");
+                }
                 loaded => return loaded,
             }
         }
@@ -204,15 +216,13 @@ pub(super) async fn renew_certificate(
 ) -> Result<IssuedBy, IdentityFileError> {
     let (view, authority) = (region.view(), load_ca(region)?);
     let stored = view.ca().ok_or(CaError::Missing)?;
-    let path = data_dir.join(IDENTITY_DIR).join(CA_FILE);
-    let before = fs::read_to_string(&path);
-    let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
-    if !stored.trusted_cas().iter().any(|one| before.contains(&certificate_to_pem(one))) {
-        // The CA file has none of the cluster's CAs: the operator uses an external CA and renews
-        // the certificates. Report the highest step, so that no CA rotation waits for this node.
-        region.node().set_ca_rotation_step(u64::MAX);
+    if !has_files_of_cluster_ca(region, data_dir) {
+        // The operator uses an external CA, and renews the certificates.
         let status = region.node().status();
-        identity.adopt(&load_identity(status.cluster_identity, status.node_id, data_dir)?)?;
+        let renewed = load_identity(status.cluster_identity, status.node_id, data_dir)?;
+        // Report the highest step, so that no CA rotation waits for this node.
+        region.node().set_ca_rotation_step(u64::MAX);
+        identity.adopt(&renewed)?;
         return Ok(IssuedBy::Operator);
     }
     let credentials = NodeKey::load(region.node().id(), identity.private_key())?;
@@ -231,6 +241,23 @@ pub(super) async fn renew_certificate(
     storing.await.map_err(|error| IdentityFileError::Io { path, cause: error.into() })??;
     region.node().set_ca_rotation_step(stored.ca_rotation_step);
     Ok(IssuedBy::Cluster)
+}
+
+/// Whether the CA file has one of the cluster's CAs, or one of them has signed the certificate. Either
+/// is enough, so that one damaged file does not look like the files of an external CA.
+fn has_files_of_cluster_ca(region: &RegionServer, data_dir: &Path) -> bool {
+    let view = region.view();
+    let Some(stored) = view.ca() else { return false };
+    let trusted: Vec<String> = stored.trusted_cas().into_iter().map(certificate_to_pem).collect();
+    let read = |name| fs::read(data_dir.join(IDENTITY_DIR).join(name)).unwrap_or_default();
+    let ca_file = read(CA_FILE);
+    if trusted.iter().any(|ca| String::from_utf8_lossy(&ca_file).contains(ca)) {
+        return true;
+    }
+    let status = region.node().status();
+    let own = (status.cluster_identity, status.node_id);
+    let key = Zeroizing::new(read(KEY_FILE));
+    NodeTlsIdentity::from_pem(own, trusted.concat().as_bytes(), &read(CERT_FILE), &key).is_ok()
 }
 
 /// Returns the cluster's CA, and creates it first if there is none.
