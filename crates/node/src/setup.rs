@@ -21,7 +21,7 @@ use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_kms::KmsOptions;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
-use keystead_lifecycle::cluster::{Enrolment, JoinCredential};
+use keystead_lifecycle::cluster::{Enrolment, FormerIds, JoinCredential};
 use keystead_net::pinned_certificates;
 use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
@@ -142,7 +142,7 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
     Ok(RegionOptions {
         kms,
         maintenance,
-        enrolment: Enrolment::new(config.cluster.learner),
+        enrolment: Enrolment::new(config.cluster.learner, FormerIds::read(&config.data_dir)),
         preview_adoption: Some(Box::new(preview)),
         audit_delivery,
     })

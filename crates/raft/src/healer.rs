@@ -15,9 +15,19 @@ const MAX_ROUND: Duration = Duration::from_secs(30);
 /// What a node is about to do without an operator. Each member has its id and its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealingAct {
-    PassVote { dead: (NodeId, String), successor: (NodeId, String) },
-    ConfirmDamagedMember { member: (NodeId, String) },
-    HandOver { leader: (NodeId, String), term: u64 },
+    PassVote {
+        dead: (NodeId, String),
+        successor: (NodeId, String),
+    },
+    /// A member that has moved may have left its former disk behind.
+    ConfirmDamagedMember {
+        member: (NodeId, String),
+        has_moved: bool,
+    },
+    HandOver {
+        leader: (NodeId, String),
+        term: u64,
+    },
 }
 
 type Recording = BoxFuture<'static, Result<(), String>>;
@@ -61,6 +71,10 @@ impl Healer {
         self.lock().silences.get(&id).copied().unwrap_or_default()
     }
 
+    pub(crate) fn counts_as_dead(&self, id: NodeId) -> bool {
+        self.options.get().is_some_and(|options| self.silence_of(id) >= options.dead_after)
+    }
+
     /// Records an act, unless it is another attempt at the last one that was recorded.
     pub(crate) async fn record(&self, act: HealingAct) -> Result<(), String> {
         let is_recorded = self.lock().last_act.as_ref() == Some(&act);
@@ -91,7 +105,7 @@ mod tests {
             (Healer::default(), HealingOptions { dead_after: MAX_ROUND, record });
         healer.options.get_or_init(|| options);
         for is_written in [false, false, true, true] {
-            let act = HealingAct::ConfirmDamagedMember { member: (NodeId(1), "a".to_owned()) };
+            let act = HealingAct::HandOver { leader: (NodeId(1), "a".to_owned()), term: 1 };
             assert_eq!(healer.record(act).now_or_never().unwrap().is_ok(), is_written);
         }
     }

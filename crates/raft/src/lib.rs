@@ -63,7 +63,10 @@ pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
 pub use erase::EraseError;
 pub use failpoint::CRASH_POINTS;
 pub use healer::{HealingAct, HealingOptions};
-pub use healing::{HUNG_DISK_AFTER, NotConfirmed};
+pub use healing::{
+    ClaimFacts, Confirmed, EnrolFacts, EnrolStep, HUNG_DISK_AFTER, LastEntry, NotConfirmed,
+    Predecessor, judge_claim, next_enrol_step,
+};
 pub use history::committed_log::CommittedEntry;
 pub use history::disk_verdict::{DiskVerdict, RolledBack};
 pub use history::divergence::{Comparison, Verdict};

@@ -2,50 +2,42 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
-use keystead_background::{Job, Next, Periodic, every, idle, repeat};
-use keystead_raft::MembershipStatus;
+use keystead_background::{Job, Next, Periodic, every, repeat};
 use keystead_raft::peer::{NodeTlsIdentity, resolve_addresses};
 use keystead_raft::traits::NoAnswer;
 use keystead_region::region::RegionServer;
 
 use super::address_faults::AddressFaults;
+use super::former_ids::FormerIds;
 use super::identity::renew_certificate;
+use super::own_place::OwnPlace;
 
-/// How often a membership request is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed, and looks for wrong addresses.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const CALL_INTERVAL: Duration = Duration::from_secs(2);
-/// For this long it is normal that a node is no full member.
-const NORMAL_WAIT: Duration = Duration::from_secs(15);
 
 /// The role that this node wants in its cluster, and whether it has lost its membership.
 #[derive(Default)]
 pub struct Enrolment {
-    /// Whether the node is a permanent learner, without a vote.
-    learner: bool,
+    place: OwnPlace,
     /// Whether other members have reported that this node was removed.
     removed: AtomicBool,
     address_faults: ArcSwap<AddressFaults>,
 }
 
 impl Enrolment {
-    pub fn new(learner: bool) -> Self {
-        Self { learner, ..Self::default() }
+    pub fn new(is_learner: bool, former_ids: FormerIds) -> Self {
+        Self { place: OwnPlace { is_learner, former_ids }, ..Self::default() }
     }
 
     /// Returns whether the node has reached its intended role, voter or learner. Until then it
     /// serves requests but reports "not ready", so that no other node is taken down meanwhile.
     pub fn has_intended_role(&self, region: &RegionServer) -> bool {
-        match region.node().membership_status() {
-            MembershipStatus::Voter => true,
-            MembershipStatus::Learner => self.learner,
-            MembershipStatus::Absent => false,
-        }
+        self.place.is_reached(region.node())
     }
 
     /// Returns what the last check of the addresses found.
@@ -67,7 +59,7 @@ pub fn enrol_until_removed<'a>(
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let staying = async {
-            become_member(region, enrolment.learner, seeds).await;
+            enrolment.place.take(region, seeds).await;
             repeat(RemovalWatch { region, seeds }).await;
         };
         tokio::select! {
@@ -141,37 +133,4 @@ pub fn check_for_rollback<'a>(
         others.retain(|address| !own.contains(address));
         region.node().check_disk_rollback_with_seeds(&others).await
     })
-}
-
-async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
-    let node = region.node();
-    let wanted = if learner { MembershipStatus::Learner } else { MembershipStatus::Voter };
-    let (started, mut last_logged) = (Instant::now(), String::new());
-    loop {
-        let seeds = resolve_addresses(seeds).await;
-        if node.was_removed(&seeds).await {
-            return;
-        }
-        match node.enrol(&seeds, learner).await {
-            Ok(MembershipStatus::Voter) => {
-                return tracing::info!("this node is a member and votes");
-            }
-            Ok(standing) if standing == wanted => {
-                return tracing::info!("this node is a member without a vote");
-            }
-            Ok(_) => {}
-            Err(error) if started.elapsed() < NORMAL_WAIT => {
-                tracing::debug!(%error, "waiting to become a full member");
-            }
-            Err(error) => {
-                let text = error.to_string();
-                if last_logged != text {
-                    tracing::warn!(%error, "this node is not a full member yet");
-                    last_logged = text;
-                }
-            }
-        }
-        // The node waits for a leader, or for its own log to catch up.
-        idle(tokio::time::sleep(RETRY_INTERVAL)).await;
-    }
 }

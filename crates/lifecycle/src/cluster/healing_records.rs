@@ -24,7 +24,7 @@ async fn record_act(region: Weak<RegionServer>, act: HealingAct) -> Result<(), S
             let details = about(dead).text_if_any("successorNodeId", &id.to_string());
             ("PassVote", details.text_if_any("successorName", &name))
         }
-        HealingAct::ConfirmDamagedMember { member } => ("ConfirmDamagedMember", about(member)),
+        HealingAct::ConfirmDamagedMember { member, .. } => ("ConfirmDamagedMember", about(member)),
         HealingAct::HandOver { leader, term } => {
             ("HandOverLeadership", about(leader).count("term", term))
         }

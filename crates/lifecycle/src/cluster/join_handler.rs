@@ -4,14 +4,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::{FutureExt, future};
 use keystead_audit::{AuditTrail, Commit, Event, Operator, Parameters};
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
-use keystead_raft::MemberClaim;
 use keystead_raft::peer::join::{
     Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
-use keystead_raft::peer::{OutgoingState, StateCaller};
+use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller};
+use keystead_raft::{Confirmed, MemberClaim, NotConfirmed};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -24,6 +25,8 @@ use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// From this cluster version on, every member with a damaged database shows where it runs.
+const CLAIMANT_ID_VERSION: u32 = 14;
 
 /// Answers the requests of nodes that want to join or to be unsealed, and of `keystead recover`.
 pub struct MemberJoinHandler {
@@ -87,8 +90,18 @@ impl JoinHandler for MemberJoinHandler {
         self.state_sender.send(self.region.node(), &self.name, caller).await
     }
 
-    async fn confirm_member(&self, claim: MemberClaim) -> Result<(), String> {
-        self.region.node().confirm_damaged_member(&claim).await.map_err(|error| error.to_string())
+    async fn confirm_member(
+        &self,
+        claim: MemberClaim,
+        claimant: Option<ClaimantId>,
+    ) -> Option<Result<Confirmed, NotConfirmed>> {
+        // A node of 0.6.0 cannot show where it runs. It heals as before while it can still be a member.
+        let may_be_older = self.region.view().cluster_version() < CLAIMANT_ID_VERSION;
+        let answers_at = move |address| match claimant {
+            Some(claimant) => claimant.answers_at(address).boxed(),
+            None => future::ready(may_be_older).boxed(),
+        };
+        Some(self.region.node().confirm_damaged_member(&claim, answers_at).await)
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {

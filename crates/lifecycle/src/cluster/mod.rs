@@ -11,10 +11,12 @@ mod ca_rotation;
 mod creation;
 mod discovery;
 mod enrol;
+mod former_ids;
 mod healing_records;
 mod identity;
 mod join_handler;
 mod machine_record;
+mod own_place;
 mod state_sender;
 pub mod token;
 
@@ -28,6 +30,7 @@ pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
+pub use former_ids::{FormerIds, IdEnd};
 pub use healing_records::enable_healing;
 pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem};
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};

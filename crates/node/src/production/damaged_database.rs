@@ -7,13 +7,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use keystead_config::Config;
 use keystead_lifecycle::boot::DATABASE_DIR;
-use keystead_lifecycle::cluster::read_member_claim;
+use keystead_lifecycle::cluster::{FormerIds, IdEnd, read_member_claim};
 use keystead_lifecycle::recovery::{damaged_data, inspect, set_damaged_data_aside};
 use keystead_raft::peer::join::JoinSecret;
-use keystead_raft::peer::{ask_for_confirmation, resolve_addresses};
-use keystead_raft::{NodeMetadataError, OpenError};
+use keystead_raft::peer::{ClaimAnswer, ClaimantId, ask_for_confirmation, resolve_addresses};
+use keystead_raft::{Confirmed, NodeMetadataError, NotConfirmed, OpenError};
 use keystead_region::error::RegionError;
 use keystead_server::Readiness;
+use keystead_types::NodeId;
 
 use crate::remembered_seeds::all_seeds;
 use crate::setup::read_join_credential;
@@ -53,21 +54,47 @@ impl<'a> DamagedDatabase<'a> {
     /// `keystead recover` out of the data directory.
     pub(super) async fn set_aside_when_confirmed(&self, readiness: &Readiness) -> Result<()> {
         tracing::error!(error = %self.damage, "the database is damaged; asking the cluster whether this node may join again");
-        while let Err(obstacle) = self.confirm().await {
-            let why = format!("{obstacle:#}");
-            if readiness.healing_obstacle().as_ref() != Some(&why) {
-                tracing::warn!(%why, "this node keeps its damaged database, and waits");
-                readiness.set_healing_obstacle(why);
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
+        let claimant = ClaimantId::generate()?;
+        let address = self.config.member_addr.context("listen.peers is missing")?;
+        let (id, confirmed) = tokio::select! {
+            confirmation = self.wait_for_confirmation(claimant, readiness) => confirmation,
+            never = claimant.show_at(address) => match never {},
+        };
+        let end = match confirmed {
+            Confirmed::AtRecordedAddress => IdEnd::Replaced,
+            Confirmed::Elsewhere => IdEnd::Moved,
+        };
+        FormerIds::read(&self.config.data_dir).note(id, end).context("note this node's id")?;
         let aside = set_damaged_data_aside(&self.config.data_dir);
         let aside = aside.context("set the damaged database aside")?;
         tracing::warn!(path = %aside.display(), "set the damaged database aside; this node joins under a new id");
         Ok(())
     }
 
-    async fn confirm(&self) -> Result<()> {
+    async fn wait_for_confirmation(
+        &self,
+        claimant: ClaimantId,
+        readiness: &Readiness,
+    ) -> (NodeId, Confirmed) {
+        let mut former_ids = FormerIds::read(&self.config.data_dir);
+        loop {
+            let why = match self.confirm(claimant, &mut former_ids).await {
+                Ok(confirmation) => return confirmation,
+                Err(obstacle) => format!("{obstacle:#}"),
+            };
+            if readiness.healing_obstacle().as_ref() != Some(&why) {
+                tracing::warn!(%why, "this node keeps its damaged database, and waits");
+                readiness.set_healing_obstacle(why);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn confirm(
+        &self,
+        claimant: ClaimantId,
+        former_ids: &mut FormerIds,
+    ) -> Result<(NodeId, Confirmed)> {
         let Config { name, data_dir, .. } = self.config;
         let mut earlier = damaged_data(data_dir)?;
         // A power cut may have left a directory without a database.
@@ -78,14 +105,24 @@ impl<'a> DamagedDatabase<'a> {
             data_dir.display()
         );
         let claim = read_member_claim(name, data_dir).context("read this node's certificate")?;
+        ensure!(former_ids.end_of(claim.node) != Some(IdEnd::Clone), NotConfirmed::Clone);
         let mut refusals = Vec::new();
         for seed in resolve_addresses(&self.seeds).await {
-            match ask_for_confirmation(&seed, &self.secret, &claim).await {
-                Ok(()) => return Ok(()),
+            match ask_for_confirmation(&seed, &self.secret, &claim, claimant).await {
+                Ok(ClaimAnswer::Confirmed(confirmed)) => return Ok((claim.node, confirmed)),
+                Ok(ClaimAnswer::Clone) => return Err(note_clone(former_ids, claim.node)),
                 Err(error) => refusals.push(format!("{seed}: {error}")),
             }
         }
         bail!("no member has confirmed it ({})", refusals.join("; "))
+    }
+}
+
+/// Stores that the members have refused this directory as a copy, and returns that as an error.
+pub(super) fn note_clone(former_ids: &mut FormerIds, id: NodeId) -> anyhow::Error {
+    match former_ids.note(id, IdEnd::Clone) {
+        Ok(()) => NotConfirmed::Clone.into(),
+        Err(error) => anyhow::Error::from(error).context(NotConfirmed::Clone),
     }
 }
 

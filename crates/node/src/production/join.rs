@@ -1,6 +1,8 @@
 //! The second phase: a node with an empty data directory finds its cluster, or learns that it must
 //! create one. Then the node opens to operators.
 
+mod former_ids;
+
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
@@ -11,6 +13,7 @@ use keystead_raft::RECOVERY_ADVICE;
 use keystead_raft::peer::{GrpcTransport, LastAddresses, PeerListener};
 use keystead_server::StartStep;
 
+use self::former_ids::note_former_ids;
 use super::bind::Ports;
 use super::operator_port::OperatorPort;
 use super::process::Process;
@@ -101,6 +104,7 @@ async fn find_cluster(process: &Process<'_>, network: &mut Network) -> Result<Cl
             (`keystead cluster join`)",
         )?;
     }
+    note_former_ids(config, &credential.secret).await?;
     let listener = network.listener.take();
     let listener = listener.context("listen.peers is missing: the other members connect to it")?;
     let discovery = ClusterDiscovery {

@@ -1,7 +1,9 @@
 //! Members heal where an operator would have nothing to decide. ADR 19 has the reasons.
 
+mod confirmation;
 mod damaged_member;
 mod hung_disk;
+mod replacement;
 mod succession;
 
 use keystead_types::NodeId;
@@ -10,8 +12,9 @@ use crate::healer::HealingOptions;
 use crate::node::Node;
 use crate::node_core::Core;
 
-pub use damaged_member::NotConfirmed;
+pub use confirmation::{ClaimFacts, Confirmed, LastEntry, NotConfirmed, judge_claim};
 pub use hung_disk::HUNG_DISK_AFTER;
+pub use replacement::{EnrolFacts, EnrolStep, Predecessor, next_enrol_step};
 
 /// From this cluster version on, every member answers the calls on which healing relies.
 const FIRST_CLUSTER_VERSION: u32 = 13;
@@ -24,6 +27,11 @@ impl Node {
 
     pub fn is_healing_enabled(&self) -> bool {
         self.core.healer.options.get().is_some()
+    }
+
+    /// Whether this node has found a member silent for `cluster.heal_after`. False without healing.
+    pub fn counts_as_dead(&self, id: NodeId) -> bool {
+        self.core.healer.counts_as_dead(id)
     }
 }
 

@@ -35,7 +35,7 @@ impl Core {
             return self.promote(id).await;
         };
         let (dead, successor) = (self.id_and_name(silent), self.id_and_name(id));
-        if self.healer.silence_of(silent) < options.dead_after || self.is_alive(silent.0) {
+        if !self.healer.counts_as_dead(silent) || self.is_alive(silent.0) {
             return refused(format!(
                 "the voter {} does not answer. {} gets a vote when that voter returns, or takes its \
                  place after {:?} of silence (cluster.heal_after)",

@@ -1,18 +1,31 @@
 //! A member with a damaged database asks whether it may join again. It uses the join protocol,
 //! because it cannot renew its certificate without its state.
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
+use keystead_types::{ClusterId, Incarnation, NodeId};
+use tonic::Status;
 
-use super::join::{self, CALLER_LABEL, JoinRequestError, JoinSecret, RESPONDER_LABEL};
-use super::proto;
+use super::claimant::ClaimantId;
+use super::join::{self, CALLER_LABEL, JoinHandler, JoinRequestError, JoinSecret, RESPONDER_LABEL};
+use super::{ClusterIdentity, proto};
+use crate::healing::{Confirmed, NotConfirmed};
 use crate::membership::member_claim::MemberClaim;
 
-/// Succeeds if the member at `address` confirms the claim.
+/// The answers on which a claimant acts. Every other refusal is only a text for its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClaimAnswer {
+    Confirmed(Confirmed),
+    Clone,
+}
+
+/// Asks the member at `address` to confirm the claim.
 pub fn ask_for_confirmation<'a>(
     address: &'a str,
     secret: &'a JoinSecret,
     claim: &'a MemberClaim,
-) -> BoxFuture<'a, Result<(), JoinRequestError>> {
+    claimant: ClaimantId,
+) -> BoxFuture<'a, Result<ClaimAnswer, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = join::connect(address).await?;
         let request = proto::ConfirmMemberRequest {
@@ -22,11 +35,51 @@ pub fn ask_for_confirmation<'a>(
             node_id: claim.node.0,
             name: claim.name.clone(),
             watermark: claim.watermark.clone().into(),
+            process: claimant.0.to_vec().into(),
         };
         let answer = join::await_response(client.confirm_member(request)).await?;
         if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
-        Ok(())
+        Ok(if answer.is_clone {
+            ClaimAnswer::Clone
+        } else if answer.has_moved {
+            ClaimAnswer::Confirmed(Confirmed::Elsewhere)
+        } else {
+            ClaimAnswer::Confirmed(Confirmed::AtRecordedAddress)
+        })
     })
+}
+
+/// Answers a caller that has proved the join secret. `proof` is this node's own.
+pub(super) async fn answer(
+    handler: &dyn JoinHandler,
+    request: proto::ConfirmMemberRequest,
+    proof: Bytes,
+) -> Result<proto::ConfirmMemberResponse, Status> {
+    let cluster = <[u8; 16]>::try_from(&request.cluster_id[..]).map(ClusterId::new);
+    let cluster = cluster.map_err(|_| Status::invalid_argument("a cluster id has 16 bytes"))?;
+    let claimant = request.process[..].try_into().ok().map(ClaimantId);
+    let claim = MemberClaim {
+        cluster_identity: ClusterIdentity {
+            cluster,
+            incarnation: Incarnation(request.incarnation),
+        },
+        node: NodeId(request.node_id),
+        name: request.name,
+        watermark: request.watermark.into(),
+    };
+    let response = proto::ConfirmMemberResponse { proof, is_clone: false, has_moved: false };
+    match handler.confirm_member(claim, claimant).await {
+        Some(Ok(confirmed)) => Ok(proto::ConfirmMemberResponse {
+            has_moved: confirmed == Confirmed::Elsewhere,
+            ..response
+        }),
+        // A caller of 0.6.0 would take any response for a confirmation.
+        Some(Err(NotConfirmed::Clone)) if claimant.is_some() => {
+            Ok(proto::ConfirmMemberResponse { is_clone: true, ..response })
+        }
+        Some(Err(refusal)) => Err(Status::failed_precondition(refusal.to_string())),
+        None => Err(Status::failed_precondition("it is no member itself")),
+    }
 }

@@ -36,7 +36,11 @@ use zeroize::Zeroizing;
 use super::member_state::{self, OutgoingState, StateCaller};
 use super::proto::join_client::JoinClient;
 use super::proto::state_part::Part;
-use super::{ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
+use super::{
+    ClaimantId, ClusterIdentity, confirmation_request, is_member_certificate, member_dns_name,
+    proto, tls,
+};
+use crate::healing::{Confirmed, NotConfirmed};
 use crate::membership::member_claim::MemberClaim;
 
 pub use crate::membership::cluster_identity::root_key_aad;
@@ -225,9 +229,14 @@ pub trait JoinHandler: Send + Sync + 'static {
         keys: &[u8],
     ) -> Result<Vec<u8>, String>;
 
-    /// Confirms that a member with a damaged database may set it aside and join again.
-    async fn confirm_member(&self, _claim: MemberClaim) -> Result<(), String> {
-        Err("it is no member itself".into())
+    /// Judges whether a member with a damaged database may set it aside and join again. A caller of
+    /// 0.6.0 has no [`ClaimantId`]. Returns `None` if this node is no member.
+    async fn confirm_member(
+        &self,
+        _claim: MemberClaim,
+        _claimant: Option<ClaimantId>,
+    ) -> Option<Result<Confirmed, NotConfirmed>> {
+        None
     }
 
     /// Returns the keys of a member.
@@ -567,19 +576,10 @@ impl proto::join_server::Join for JoinService {
         request: Request<proto::ConfirmMemberRequest>,
     ) -> Result<Response<proto::ConfirmMemberResponse>, Status> {
         let (binding, secret) = self.authenticate(&request, &request.get_ref().proof, &[])?;
-        let asked = request.into_inner();
-        let cluster = <[u8; 16]>::try_from(&asked.cluster_id[..]).map(ClusterId::new);
-        let cluster = cluster.map_err(|_| Status::invalid_argument("a cluster id has 16 bytes"))?;
-        let incarnation = Incarnation(asked.incarnation);
-        let claim = MemberClaim {
-            cluster_identity: ClusterIdentity { cluster, incarnation },
-            node: NodeId(asked.node_id),
-            name: asked.name,
-            watermark: asked.watermark.into(),
-        };
-        self.handler.confirm_member(claim).await.map_err(Status::failed_precondition)?;
         let proof = secret.prove(RESPONDER_LABEL, &binding);
-        Ok(Response::new(proto::ConfirmMemberResponse { proof }))
+        confirmation_request::answer(&*self.handler, request.into_inner(), proof)
+            .await
+            .map(Response::new)
     }
 
     async fn unseal(

@@ -5,6 +5,7 @@
 //! join          ─► TLS, certificates unchecked; both sides prove the join secret ─► JoinHandler
 //! ```
 
+mod claimant;
 mod client;
 mod confirmation_request;
 mod connector;
@@ -25,8 +26,9 @@ mod state_request;
 mod tls;
 
 pub use crate::membership::cluster_identity::{ClusterIdentity, member_dns_name};
+pub use claimant::ClaimantId;
 pub use client::GrpcTransport;
-pub use confirmation_request::ask_for_confirmation;
+pub use confirmation_request::{ClaimAnswer, ask_for_confirmation};
 pub use identify::{ShownIdentity, identify};
 pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;

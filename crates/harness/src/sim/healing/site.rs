@@ -7,7 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{FutureExt, future};
 use keystead_raft::traits::Store;
-use keystead_raft::{HealingAct, HealingOptions, MemberClaim, MembershipStatus, NotConfirmed};
+use keystead_raft::{
+    Confirmed, HealingAct, HealingOptions, MemberClaim, MembershipStatus, NotConfirmed,
+};
 use keystead_state::CLUSTER_VERSION;
 use keystead_state::proto::RaiseVersion;
 use keystead_state::proto::command::Operation;
@@ -112,11 +114,26 @@ impl Site {
     }
 
     /// Asks the members in turn until one confirms. Otherwise returns their refusals.
-    pub(super) async fn confirm(&self, claim: &MemberClaim) -> Result<(), Vec<NotConfirmed>> {
+    pub(super) async fn confirm(
+        &self,
+        claim: &MemberClaim,
+    ) -> Result<Confirmed, Vec<NotConfirmed>> {
+        self.confirm_from(true, claim).await
+    }
+
+    pub(super) async fn confirm_from(
+        &self,
+        is_at_recorded_address: bool,
+        claim: &MemberClaim,
+    ) -> Result<Confirmed, Vec<NotConfirmed>> {
         let mut refusals = Vec::new();
         for running in self.members.iter().filter_map(|at| self.world.hosts[*at].running_node()) {
-            match running.unless_crashed(running.node.confirm_damaged_member(claim)).await {
-                Some(Ok(())) => return Ok(()),
+            let answers_at = move |_| future::ready(is_at_recorded_address).boxed();
+            match running
+                .unless_crashed(running.node.confirm_damaged_member(claim, answers_at))
+                .await
+            {
+                Some(Ok(confirmed)) => return Ok(confirmed),
                 Some(Err(refusal)) => refusals.push(refusal),
                 None => {}
             }

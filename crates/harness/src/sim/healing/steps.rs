@@ -178,10 +178,12 @@ async fn start_damaged(site: &Site, host: HostId) -> Result<bool> {
     world.trace_event(format!("host {host} does not start: {error:?}"));
     let (claim, mut heals) = (site.claim_of(host)?, error.is_damage());
     while heals && let Err(refusals) = site.confirm(&claim).await {
-        heals = !refusals.contains(&NotConfirmed::OtherHistory);
+        let needs_operator = [NotConfirmed::OtherHistory, NotConfirmed::NoLastEntry];
+        heals = !refusals.iter().any(|refusal| needs_operator.contains(refusal));
         sleep(RETRY_INTERVAL).await;
     }
-    let act = HealingAct::ConfirmDamagedMember { member: (claim.node, claim.name) };
+    let act =
+        HealingAct::ConfirmDamagedMember { member: (claim.node, claim.name), has_moved: false };
     ensure!(site.recorded_at(|it| *it == act).is_some() || !heals, "a healing has no record");
     world.hosts[host].lose_disk();
     site.join(host).await;

@@ -1,10 +1,10 @@
 //! The cases in which healing must do nothing.
 
-use keystead_raft::{HUNG_DISK_AFTER, MemberClaim, NotConfirmed};
+use keystead_raft::{Confirmed, HUNG_DISK_AFTER, MemberClaim, NotConfirmed};
 use keystead_types::{Incarnation, NodeId};
 use tokio::time::sleep;
 
-use super::site::{RETRY_INTERVAL, Site};
+use super::site::{DEAD_AFTER, RETRY_INTERVAL, Site};
 use crate::sim::clients::try_create_account;
 use crate::sim::network::HostId;
 use crate::sim::run::new_runtime;
@@ -44,7 +44,22 @@ fn only_a_stopped_member_of_this_timeline_is_confirmed() {
         of_other_timeline.cluster_identity.incarnation = Incarnation(9);
         assert_refused(site, &of_other_timeline, NotConfirmed::OtherTimeline).await;
         assert_eq!(site.recorded_at(|_| true), None);
-        assert_eq!(site.confirm(&claim).await, Ok(()));
+        assert_eq!(site.confirm(&claim).await, Ok(Confirmed::AtRecordedAddress));
+    });
+}
+
+#[test]
+fn a_claimant_at_another_address_waits_until_the_member_counts_as_dead() {
+    with_three_members(async |site, leader| {
+        let original = (leader + 1) % 3;
+        let claim = site.claim_of(original).unwrap();
+        assert_eq!(site.confirm_from(false, &claim).await, Err(vec![NotConfirmed::Clone; 3]));
+        site.world.crash(original);
+        sleep(DEAD_AFTER / 2).await;
+        assert_eq!(site.confirm_from(false, &claim).await, Err(vec![NotConfirmed::Elsewhere; 2]));
+        assert_eq!(site.recorded_at(|_| true), None);
+        sleep(DEAD_AFTER).await;
+        assert_eq!(site.confirm_from(false, &claim).await, Ok(Confirmed::Elsewhere));
     });
 }
 

@@ -1,0 +1,151 @@
+"""A member that heals keeps its role, and a copy of a member never takes its place."""
+
+import contextlib
+import shutil
+
+import pytest
+from cluster.test_healing import HEAL, SET_ASIDE, await_voters, new_key, zero_manifest
+from support import health
+from support.cluster import SETTLE_SECONDS, Member, running
+from support.node import eventually
+from support.releases import CLUSTER_VERSION
+
+IS_CLONE = "so this one is a clone, and never joins"
+
+
+@contextlib.contextmanager
+def healing_cluster(**settings):
+    with running({"cluster": HEAL | settings}) as cluster:
+
+        def is_raised():
+            versions = {node.polled_status().cluster_version for node in cluster.nodes}
+            return versions == {CLUSTER_VERSION}
+
+        eventually(is_raised, SETTLE_SECONDS, cluster.describe)
+        yield cluster
+
+
+def roles(node):
+    return {node_id: member.voter for node_id, member in node.polled_members().items()}
+
+
+def await_output(node, text):
+    eventually(lambda: text in node.output(), SETTLE_SECONDS, node.last_words)
+
+
+@contextlib.contextmanager
+def torn_copy(original, **cluster_settings):
+    """Stops the original, and returns a copy at another address that has not been started."""
+    settings = {"": {"name": original.name}, "cluster": cluster_settings}
+    copy = Member(original.cluster, 9, settings).configure()
+    assert original.stop() == 0
+    shutil.copytree(original.data, copy.data, dirs_exist_ok=True)
+    [manifest] = copy.data.glob("db/MANIFEST-*")
+    manifest.write_bytes(bytes(manifest.stat().st_size))
+    try:
+        yield copy
+    finally:
+        if copy.is_running:
+            copy.kill()
+
+
+def test_a_torn_copy_waits_while_its_original_is_down_and_then_stays_refused():
+    with healing_cluster(heal_after="5m") as cluster:
+        original, witness = cluster.followers
+        members = roles(witness)
+        # The copy has the original's configuration, so its address leads to the original.
+        with torn_copy(original, advertise=original.peers) as copy:
+            copy.launch()
+            await_output(copy, "does not answer at the member's recorded address")
+            original.start()
+            await_output(copy, IS_CLONE)
+
+            # Nobody who has seen both is left.
+            copy.kill()
+            cluster.kill()
+            cluster.settings = {"cluster": HEAL}
+            for node in cluster.others(original):
+                node.configure().launch()
+            cluster.settle()
+            copy.launch()
+            assert IS_CLONE in health.see(copy, "HealingWaits")["Cause"]
+            assert not list(copy.data.glob(f"{SET_ASIDE}*"))
+
+            # Without its database, it would join as a new node of the same name.
+            copy.kill()
+            shutil.rmtree(copy.data / "db")
+            assert IS_CLONE in copy.run("server").stderr
+        original.start()
+        assert roles(witness) == members
+
+
+@pytest.mark.slow
+def test_a_copy_without_a_database_is_refused_while_its_original_runs():
+    with healing_cluster() as cluster:
+        original = cluster.followers[0]
+        with torn_copy(original) as copy:
+            shutil.rmtree(copy.data / "db")
+            original.start()
+            assert IS_CLONE in copy.run("server").stderr
+
+
+@pytest.mark.slow
+def test_a_copy_that_has_healed_leaves_when_its_original_returns():
+    with healing_cluster() as cluster:
+        original, witness = cluster.followers
+        members = roles(witness)
+        with torn_copy(original, heal_after="5m") as copy:
+            copy.launch()
+            eventually(lambda: len(roles(witness)) == 4, SETTLE_SECONDS, copy.last_words)
+            original.start()
+            await_output(copy, "so it leaves the cluster")
+            eventually(lambda: roles(witness) == members, SETTLE_SECONDS, copy.last_words)
+
+
+@pytest.mark.slow
+def test_a_damaged_member_that_has_moved_heals_once_it_counts_as_dead():
+    with healing_cluster() as cluster:
+        node = cluster.followers[0]
+        zero_manifest(node)
+        node.ports["peers"] = Member(cluster, 9).ports["peers"]
+        node.configure().start()
+        await_voters(cluster.nodes)
+
+
+def test_a_healed_learner_takes_the_role_and_the_place_of_its_old_id():
+    with healing_cluster() as cluster:
+        witness = cluster.nodes[0]
+        node = cluster.add(4, {"cluster": {"learner": True}}).configure().start()
+        for is_voter in (False, True):
+            if is_voter:
+                witness.done("cluster", "promote", node.name)
+            key = new_key(node)
+            zero_manifest(node)
+            node.start()
+            # It is ready only when it has its role.
+            expected = {other.node_id: True for other in cluster.others(node)}
+            assert roles(node) == expected | {node.node_id: is_voter}
+            node.client().describe_key(KeyId=key)
+
+
+def flip_bit(path, at_share):
+    contents = bytearray(path.read_bytes())
+    contents[int(len(contents) * at_share)] ^= 1
+    path.write_bytes(contents)
+
+
+def test_a_member_replaces_the_damaged_files_of_its_certificate():
+    with healing_cluster() as cluster:
+        node = cluster.followers[0]
+        key, node_id = new_key(node), node.node_id
+        authority = node.data / "peer/authority.crt"
+        trusted = authority.read_bytes()
+        # The last flip is in the CA's own signature, which TLS does not check.
+        flips = [("node.key", 0.4), ("node.crt", 0.9), ("authority.crt", 0.5), ("authority.crt", 0.9)]
+        for name, at_share in flips:
+            node.kill()
+            flip_bit(node.data / "peer" / name, at_share)
+            node.start()
+            eventually(lambda: authority.read_bytes() == trusted, SETTLE_SECONDS, node.last_words)
+            node.client().describe_key(KeyId=key)
+        assert node.node_id == node_id
