@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import subprocess
+import time
 
 import pytest
 from support import health
@@ -36,15 +37,15 @@ def disk(tmp_path):
     subprocess.run(["umount", "--lazy", folder], check=True)
 
 
-def free_bytes(disk):
+def free_bytes(disk, disk_bytes=DISK_BYTES):
     size = os.statvfs(disk)
-    assert disk.is_mount() and size.f_blocks * size.f_frsize == DISK_BYTES
+    assert disk.is_mount() and size.f_blocks * size.f_frsize == disk_bytes
     return size.f_bavail * size.f_frsize
 
 
-def occupy(disk, most=DISK_BYTES):
+def occupy(disk, most=DISK_BYTES, disk_bytes=DISK_BYTES):
     """Adds to another program's file, but no more than the small disk has free."""
-    contents = bytes(min(most, free_bytes(disk)))
+    contents = bytes(min(most, free_bytes(disk, disk_bytes)))
     # The node may take the last blocks first.
     with contextlib.suppress(OSError), (disk / "other").open("ab", buffering=0) as file:
         file.write(contents)
@@ -96,6 +97,30 @@ def test_old_requests_make_room_only_with_the_setting(tmp_path, disk):
         assert health.see(server, "AuditRecordsAtRisk")["Severity"] == "Warning"
         (disk / "other").unlink()
         health.see_end(server, "AuditRecordsAtRisk")
+
+
+@pytest.mark.root
+def test_undelivered_records_go_only_as_new_ones_need_the_room(tmp_path, disk):
+    """The floor of this disk is 12.8 MiB, and another program leaves 4 MiB."""
+    size = 256 * MIB
+    subprocess.run(["mount", "-o", f"remount,size={size}", disk], check=True)
+    with serving(tmp_path, on_disk(disk, drop_for_space=True, max_size="16MiB")) as server:
+        key, first = write_records(server, disk)
+        make_noise(server.client(), key, 256)
+        eventually(lambda: len(list(disk.glob("trail/requests/*.jsonl"))) <= 1, 30, server.output)
+        occupy(disk, free_bytes(disk, size) - 4 * MIB, size)
+        health.see(server, "DiskFillsUp")
+        # The node looks at its disk twice a second.
+        time.sleep(2)
+        assert drop_reasons(server) == set()
+        assert request_ids(exported(server, "--operation", "Encrypt")) == [first]
+
+        def has_dropped():
+            make_noise(server.client(), key, 512)
+            return drop_reasons(server) == {"space"}
+
+        eventually(has_dropped, 60, server.output)
+        assert server.is_ready and free_bytes(disk, size) > MIB
 
 
 @pytest.mark.root

@@ -61,8 +61,8 @@ pub use retention::{DropReason, Dropped, Retention};
 pub use runs::{DISORDER_SECONDS, Run, Runs};
 pub use search::{Redaction, Search};
 pub use store::{
-    Anchor, ChangeLines, ClusterStage, DeliveredRecords, Deliveries, Incident, Round, Store,
-    TrailFile,
+    Anchor, ChangeLines, ClusterStage, DeliveredRecords, Deliveries, Incident, Round, SpaceToFree,
+    Store, TrailFile,
 };
 pub use tally::{Caller, Count, DAY_SECONDS, Tally, used_keys};
 pub use verify::{Adopted, Finding, FindingKind, Progress, Report};

@@ -13,7 +13,7 @@ use metrics::gauge;
 use crate::anchoring::BARRIER_TIMEOUT;
 use crate::keys::text;
 use crate::service::{CloudTrail, Stage};
-use crate::space::Brake;
+use crate::space::FloorState;
 
 /// Requests wait for the first report of a node, so it follows the leader's arrival closely.
 const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
@@ -166,7 +166,7 @@ struct Maintenance {
     counting: Failures,
     packing: Failures,
     freeing: Failures,
-    brake: Brake,
+    floor: FloorState,
 }
 
 impl Maintenance {
@@ -176,7 +176,7 @@ impl Maintenance {
             counting: Failures::default(),
             packing: Failures::default(),
             freeing: Failures::default(),
-            brake: Brake::default(),
+            floor: FloorState::default(),
         }
     }
 }
@@ -202,7 +202,7 @@ impl Periodic for Maintenance {
         let maintaining = service
             .with_store_in_background(move |store| Ok((store.maintain(round), store.has_damage())));
         let (result, has_damage) = maintaining.await.unwrap_or_else(|error| (Err(error), false));
-        self.freeing.note("free space", service.keep_floor(&mut self.brake, now).await);
+        self.freeing.note("free space", service.keep_floor(&mut self.floor, now).await);
         service.record_incidents().await;
         gauge!("keystead_audit_damaged")
             .set(u8::from(has_damage || service.has_seen_damage.load(Ordering::Relaxed)));

@@ -29,12 +29,21 @@ pub struct DeliveredRecords {
 /// What S3 has of each tree, by origin.
 pub type Deliveries = BTreeMap<String, DeliveredRecords>;
 
+/// How many bytes a drop frees. It takes whole segments, so it may free a little more.
+#[derive(Debug, Clone, Copy)]
+pub struct SpaceToFree {
+    /// Delivered records are dropped until this much is freed.
+    pub wanted: u64,
+    /// Any records of requests are dropped until this much is freed.
+    pub needed: u64,
+}
+
 impl Store {
-    /// Drops segments of about `bytes` in all: first the delivered ones, and among equals the oldest.
+    /// Drops segments: first the delivered ones, and among equals the oldest.
     /// It stops early after a second. `now` is in seconds.
     pub fn drop_for_space(
         &self,
-        mut bytes: u64,
+        space: SpaceToFree,
         deliveries: &Deliveries,
         now: u64,
     ) -> io::Result<()> {
@@ -44,7 +53,8 @@ impl Store {
         let inherited = self.inherited();
         let mut stores = Vec::from_iter(inherited.values().map(Arc::as_ref).chain([self]));
         let mut result = Ok(());
-        while bytes > 0 && Instant::now() < deadline {
+        let mut freed: u64 = 0;
+        while freed < space.wanted.max(space.needed) && Instant::now() < deadline {
             let candidates = stores.iter().enumerate().filter_map(|(at, store)| {
                 let (latest, segment) = store.oldest(LogName::Requests)?;
                 Some((!store.is_delivered(&segment, deliveries), latest, at, segment))
@@ -52,12 +62,15 @@ impl Store {
             let next =
                 candidates.min_by_key(|(is_undelivered, latest, ..)| (*is_undelivered, *latest));
             let Some((is_undelivered, _, at, segment)) = next else { break };
+            if is_undelivered && freed >= space.needed {
+                break;
+            }
             let reason = if is_undelivered { DropReason::Space } else { DropReason::Delivered };
             let size = segment.contents().bytes_on_disk;
             let store = stores[at];
             let log = store.log(LogName::Requests);
             match store.drop_segment((log, &segment), (reason, now), Some(&*signer)) {
-                Ok(()) => bytes = bytes.saturating_sub(size),
+                Ok(()) => freed = freed.saturating_add(size),
                 // A trail that fails does not hold up the others.
                 Err(error) => {
                     stores.remove(at);

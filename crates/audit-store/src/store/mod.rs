@@ -30,7 +30,7 @@ use crate::segment::Segment;
 use crate::{evidence, files};
 
 pub use changes::ChangeLines;
-pub use floor::{DeliveredRecords, Deliveries};
+pub use floor::{DeliveredRecords, Deliveries, SpaceToFree};
 pub use inheritance::TrailFile;
 pub use maintenance::{ClusterStage, Round};
 pub use signing::Anchor;

@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::Range;
 
 use keystead_audit_store::{
-    DeliveredRecords, Deliveries, DropReason, Dropped, LogName, Span, Store,
+    DeliveredRecords, Deliveries, DropReason, Dropped, LogName, SpaceToFree, Span, Store,
 };
 
 use crate::fixture::{START, Trail, append, maintain};
@@ -32,7 +32,7 @@ fn delivered(store: &Store, numbers: Range<u64>, skipped: Span) -> Deliveries {
 fn drop_all(store: &Store, deliveries: &Deliveries) -> Vec<Dropped> {
     let mut all = Vec::new();
     for _ in 0..12 {
-        store.drop_for_space(1, deliveries, NOW).unwrap();
+        store.drop_for_space(SpaceToFree { wanted: 1, needed: 1 }, deliveries, NOW).unwrap();
         let dropped = maintain(store, NOW);
         assert!(dropped.len() <= 1, "one segment frees enough");
         all.extend(dropped);
@@ -42,7 +42,7 @@ fn drop_all(store: &Store, deliveries: &Deliveries) -> Vec<Dropped> {
 
 fn drop_delivered(store: &Store, deliveries: &Deliveries) -> Vec<Dropped> {
     for _ in 0..12 {
-        store.drop_for_space(store.delivered_bytes(deliveries), deliveries, NOW).unwrap();
+        store.drop_for_space(SpaceToFree { wanted: u64::MAX, needed: 0 }, deliveries, NOW).unwrap();
     }
     maintain(store, NOW)
 }

@@ -9,7 +9,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 4;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Brake {
+pub(super) struct Brake {
     /// The last drop, until the disk shows its effect.
     pending: Option<PendingDrop>,
 }

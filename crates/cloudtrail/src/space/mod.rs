@@ -4,6 +4,9 @@ mod brake;
 mod floor;
 mod forecast;
 mod growth;
+mod pressure;
+#[cfg(test)]
+mod pressure_tests;
 #[cfg(test)]
 mod tests;
 
@@ -14,34 +17,42 @@ use std::path::Path;
 use std::time::Instant;
 
 use keystead_audit::SpaceSettings;
-use keystead_audit_store::{DeliveredRecords, Deliveries, Span, Store};
+use keystead_audit_store::{DeliveredRecords, Deliveries, SpaceToFree, Span, Store};
 use keystead_raft::{DiskSpace, MinFreeSpace};
 use keystead_types::UnixMillis;
 
 use crate::service::CloudTrail;
+use brake::Brake;
 use floor::Floor;
 use forecast::Usage;
 use growth::Growth;
+use pressure::{Measurement, Pressure};
 
-pub(crate) use brake::Brake;
 pub use forecast::{Shortage, ShortageKind};
 
 /// A disk with less free space than this counts as full.
 const MIN_FREE_BYTES: u64 = 1 << 20;
 
+/// What one round of [`CloudTrail::keep_floor`] leaves for the next.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct FloorState {
+    brake: Brake,
+    pressure: Pressure,
+}
+
 impl CloudTrail {
     /// Drops records of requests if the disk has less free space than the floor. `now` is in seconds.
-    pub(crate) async fn keep_floor(&self, brake: &mut Brake, now: u64) -> io::Result<()> {
+    pub(crate) async fn keep_floor(&self, state: &mut FloorState, now: u64) -> io::Result<()> {
         let settings = self.trail.space_settings().filter(|settings| settings.drops_for_space);
         let Some(settings) = settings.cloned() else { return Ok(()) };
         let deliveries = self.deliveries();
-        let mut updated = *brake;
+        let mut updated = *state;
         let dropping = self.with_store(move |store| {
             let result = drop_below_floor(store, &settings, &deliveries, &mut updated, now);
             Ok((updated, result))
         });
         let (updated, result) = dropping.await?;
-        *brake = updated;
+        *state = updated;
         result
     }
 
@@ -97,23 +108,33 @@ fn drop_below_floor(
     store: &Store,
     settings: &SpaceSettings,
     deliveries: &Deliveries,
-    brake: &mut Brake,
+    FloorState { brake, pressure }: &mut FloorState,
     now: u64,
 ) -> io::Result<()> {
     let prepared = store.prepare_for_full_disk();
     let disk = DiskSpace::of_dir(store.dir())?;
     let floor = floor_of(store, disk, settings)?;
     brake.note_free_space(disk.free_bytes);
+    let before = store.request_bytes();
+    let measurement = Measurement {
+        free_bytes: disk.free_bytes,
+        trail_bytes: store.bytes_on_disk(),
+        request_bytes: before,
+        at: Instant::now(),
+    };
+    let needed = pressure.needed_bytes(floor, measurement);
     if disk.free_bytes >= floor.bytes() {
         return prepared;
     }
-    store.close_requests_above(floor.max_open_segment());
+    store.close_requests_above(floor.max_open_segment(disk.free_bytes));
     if !brake.allows_drop(Instant::now()) {
         return prepared;
     }
-    let before = store.request_bytes();
-    let bytes = floor.bytes_to_drop(disk.free_bytes, before).min(floor.max_drop());
-    let result = store.drop_for_space(bytes, deliveries, now);
+    let space = SpaceToFree {
+        wanted: floor.bytes_to_drop(disk.free_bytes, before).min(floor.max_drop()),
+        needed: needed.min(floor.max_drop()),
+    };
+    let result = store.drop_for_space(space, deliveries, now);
     brake.note_drop(before.saturating_sub(store.request_bytes()), disk.free_bytes, Instant::now());
     brake.note_free_space(DiskSpace::of_dir(store.dir())?.free_bytes);
     result
