@@ -1,12 +1,13 @@
 # Alert rules for Prometheus. They expect one job for each cluster, with "keystead" in its name.
 groups:
   # These report every problem of `keystead health`, unless its own rule below is pending or fires.
+  # Only a critical rule stands in for a critical problem.
   - name: keystead-health
     rules:
       - alert: KeysteadHealthCritical
         expr: >-
           keystead_health_condition{severity="critical"} > 0 unless on (job, alert)
-          label_replace(ALERTS{alertname!~"KeysteadHealth.*"}, "alert", "$1", "alertname", "(.*)")
+          label_replace(ALERTS{alertname!~"KeysteadHealth.*", severity="critical"}, "alert", "$1", "alertname", "(.*)")
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -1,5 +1,6 @@
 """Each alert fires for its fault, and no other one does; promtool evaluates the rules."""
 
+import re
 import subprocess
 
 import pytest
@@ -8,6 +9,7 @@ from support.node import ROOT
 
 FILE = ROOT / "deploy/monitoring/alerts.yaml"
 RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule in group["rules"]]
+FIRING = 'count by (alertname) (ALERTS{alertstate="firing"})'
 R, PEER = 'region="eu-west-1"', 'peer="us-east-1"'
 ERRORS = 'requests_total operation="Encrypt",code="KMSInternalException"'
 WARNING = 'health_condition severity="warning",alert="KeysteadHealthWarning"'
@@ -156,14 +158,35 @@ def test_each_rule_has_a_runbook_and_a_test():
     assert {rule["alert"] for rule in RULES} == {f"Keystead{name}" for name, _ in FAULTS}
 
 
+def case_of(fault, expression, samples):
+    return {
+        "interval": "1m",
+        "input_series": [series(*each) for each in fault.items()],
+        "promql_expr_test": [{"expr": expression, "eval_time": "30m", "exp_samples": samples}],
+    }
+
+
+def evaluate(folder, cases):
+    (folder / "test.yaml").write_text(yaml.dump({"rule_files": [str(FILE)], "tests": cases}))
+    promtool("test", "rules", folder / "test.yaml")
+
+
+def test_no_warning_silences_a_critical_finding(tmp_path):
+    """Any finding may become critical, and a node of 0.6.0 then still names its own rule."""
+    named = set(re.findall(r'"(Keystead\w+)"', (ROOT / "crates/health/src/list.rs").read_text()))
+    warnings = named & {one["alert"] for one in RULES if one["labels"]["severity"] == "warning"}
+    assert "KeysteadCertificateExpires" in warnings
+    faults = {f"Keystead{name}": fault for name, fault in FAULTS}
+    cases = []
+    for alert in sorted(warnings):
+        finding = {f'{CRITICAL},alert="{alert}"': "1x30"}
+        both = [alert, "KeysteadHealthCritical"]
+        samples = [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in both]
+        cases.append(case_of(HEALTHY | faults[alert] | finding, FIRING, samples))
+    evaluate(tmp_path, cases)
+
+
 @pytest.mark.parametrize(("alert", "fault"), [(None, {}), (None, LARGE_TRAIL), *FAULTS])
 def test_only_this_fires(alert, fault, tmp_path):
     expected = [{"labels": f'{{alertname="Keystead{alert}"}}', "value": 1}] if alert else []
-    firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
-    case = {
-        "interval": "1m",
-        "input_series": [series(*each) for each in (HEALTHY | fault).items()],
-        "promql_expr_test": [{"expr": firing, "eval_time": "30m", "exp_samples": expected}],
-    }
-    (tmp_path / "test.yaml").write_text(yaml.dump({"rule_files": [str(FILE)], "tests": [case]}))
-    promtool("test", "rules", tmp_path / "test.yaml")
+    evaluate(tmp_path, [case_of(HEALTHY | fault, FIRING, expected)])

@@ -149,13 +149,13 @@ impl Finding {
 
     /// Returns the rule of `deploy/monitoring/alerts.yaml` that reports this finding.
     pub fn alert(&self) -> &'static str {
-        match (self.severity, self.known_condition().and_then(Condition::own_alert)) {
+        let condition = self.known_condition();
+        // Only a condition that is always critical is sure to have a critical rule.
+        let has_critical_rule = condition.is_some_and(|one| one.severity() == Severity::Critical);
+        match (self.severity, condition.and_then(Condition::own_alert)) {
             (Severity::Advice, _) => "none",
-            // Its own rule looks only three days ahead.
-            (Severity::Critical, _) if self.is(Condition::AuditLimitNears) => {
-                "KeysteadHealthCritical"
-            }
-            (Severity::Critical, own) => own.unwrap_or("KeysteadHealthCritical"),
+            (Severity::Critical, Some(own)) if has_critical_rule => own,
+            (Severity::Critical, _) => "KeysteadHealthCritical",
             (Severity::Warning, Some(own)) if self.deadline.is_none() => own,
             // The own rules for what expires give a shorter notice.
             (Severity::Warning, _) => "KeysteadHealthWarning",
@@ -176,5 +176,22 @@ impl Finding {
 
     pub fn is(&self, condition: Condition) -> bool {
         self.condition == condition.name()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULES: &str = include_str!("../../../deploy/monitoring/alerts.yaml");
+
+    #[test]
+    fn each_critical_finding_names_a_critical_rule() {
+        for condition in Condition::ALL {
+            let alert = Finding::of(*condition).with_severity(Severity::Critical).alert();
+            let (_, rule) = RULES.split_once(&format!("- alert: {alert}\n")).unwrap();
+            let (_, severity) = rule.split_once("labels: {severity: ").unwrap();
+            assert!(severity.starts_with("critical"), "{condition:?} names {alert}");
+        }
     }
 }
