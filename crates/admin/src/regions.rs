@@ -2,7 +2,7 @@
 
 use keystead_admin_api::proto;
 use keystead_lifecycle::cluster;
-use keystead_peers::NewRegionPeer;
+use keystead_peers::{MAX_ENDPOINTS, NewRegionPeer};
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
 use keystead_state::proto::command;
@@ -12,8 +12,6 @@ use tonic::Status;
 use crate::approval::Guard;
 use crate::errors::change_failed;
 use crate::guarded::Guarded;
-
-const MAX_ENDPOINTS: usize = 16;
 
 /// Returns the public keys and CA certificate that peers need of this Region. Creates missing ones.
 pub(crate) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {

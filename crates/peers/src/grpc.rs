@@ -38,6 +38,7 @@ struct PeerConnection {
     peer: RegionPeer,
     /// Selects the current endpoint, modulo the number of endpoints. Each failure increments it.
     endpoint_index: usize,
+    address: String,
     client: RegionPeersClient<Channel>,
     /// How often this node's certificate had been renewed when the connection was created.
     renewals: u64,
@@ -62,13 +63,17 @@ impl GrpcRegionTransport {
 
     fn client(&self, peer: &RegionPeer) -> Result<RegionPeersClient<Channel>, ExchangeError> {
         let mut links = self.connections.lock();
-        let found = links.get(&peer.region).filter(|link| link.peer == *peer);
+        let found = links.get(&peer.region);
         if let Some(link) = found
+            && link.peer == *peer
             && !link.is_outdated(&self.identity)
         {
             return Ok(link.client.clone());
         }
-        let link = self.new_connection(peer, found.map_or(0, |link| link.endpoint_index))?;
+        // An open session exists only on the node in use, so that node stays in use.
+        let in_use = found.map(|link| &link.address);
+        let index = peer.endpoints.iter().position(|endpoint| Some(endpoint) == in_use);
+        let link = self.new_connection(peer, index.unwrap_or_default())?;
         let client = link.client.clone();
         links.insert(peer.region.clone(), link);
         Ok(client)
@@ -111,8 +116,9 @@ impl GrpcRegionTransport {
         let name = name.map_err(|error| failed(&error))?;
         let peer_expiry = Arc::new(Mutex::new(None));
         let noted_expiry = Arc::clone(&peer_expiry);
+        let target = address.clone();
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            let (connector, name, address) = (connector.clone(), name.clone(), address.clone());
+            let (connector, name, address) = (connector.clone(), name.clone(), target.clone());
             let noted_expiry = Arc::clone(&noted_expiry);
             async move {
                 let began = SystemTime::now();
@@ -127,7 +133,14 @@ impl GrpcRegionTransport {
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let renewals = self.identity.renewals();
-        Ok(PeerConnection { peer: peer.clone(), endpoint_index, client, renewals, peer_expiry })
+        Ok(PeerConnection {
+            peer: peer.clone(),
+            endpoint_index,
+            address,
+            client,
+            renewals,
+            peer_expiry,
+        })
     }
 
     fn handle_response(
@@ -179,5 +192,9 @@ impl RegionTransport for GrpcRegionTransport {
             Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::PeerTooOld),
             answer => self.handle_response(peer, answer),
         }
+    }
+
+    fn with_own_connections(&self) -> Option<Box<dyn RegionTransport>> {
+        Some(Box::new(Self::new(Arc::clone(&self.identity))))
     }
 }

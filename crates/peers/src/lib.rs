@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no supervisor"))]
 
+mod endpoints;
 mod grpc;
 mod listener;
 mod material_wrapping;
@@ -33,6 +34,7 @@ use keystead_state::{RegionPeer, View};
 use keystead_types::{ClusterId, Region};
 use session::Sessions;
 
+pub use endpoints::MAX_ENDPOINTS;
 pub use grpc::GrpcRegionTransport;
 pub use keystead_region::peer_queries::ReplicaDetails;
 pub use listener::{RegionListener, RegionListenerError};
@@ -137,6 +139,7 @@ pub fn add_peer(
             identity: peer.public_keys,
             authority: peer.ca_certificate,
             endpoints: peer.endpoints,
+            member_endpoints: Vec::new(),
             added_ms: 0,
         };
         let stream = keystead_crypto::random::bytes::<16>()?.to_vec();

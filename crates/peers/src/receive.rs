@@ -8,6 +8,7 @@ use keystead_state::proto::{self, command, outcome};
 use prost::Message;
 
 use super::ExchangeError;
+use super::endpoints::own_endpoints;
 use super::session::Session;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use crate::PeerExchange;
@@ -27,6 +28,7 @@ impl PeerExchange {
             session: session.to_vec(),
             receiver: receiver.public_keys().to_vec(),
             cursors: Some(view.stream_cursors(&peer.region).ok_or(ExchangeError::UnknownPeer)?),
+            endpoints: own_endpoints(&self.region, &view),
         };
         let signed = self.sign(&view, &welcome)?;
         let waiting = Session::new(peer.region.clone(), receiver, signed.statement.clone());

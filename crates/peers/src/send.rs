@@ -14,6 +14,7 @@ use keystead_state::{RegionPeer, StreamCursors, View};
 use keystead_types::Region;
 use prost::Message;
 
+use super::endpoints::EndpointFollower;
 use super::receive::BARRIER_TIMEOUT;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use super::{ExchangeError, RegionTransport};
@@ -58,7 +59,12 @@ impl Periodic for Senders {
             metrics::set_region_unreachable(&peer.region, silent_ms);
             self.jobs.entry(peer.region.clone()).or_insert_with(|| {
                 let exchange = Arc::clone(&self.exchange);
-                let sender = Sender { exchange, peer: peer.region.clone(), greeted: None };
+                let sender = Sender {
+                    exchange,
+                    peer: peer.region.clone(),
+                    greeted: None,
+                    endpoints: EndpointFollower::default(),
+                };
                 Job::RegionSender.for_subject(&peer.region).spawn(sender, repeat)
             });
         }
@@ -72,6 +78,7 @@ struct Sender {
     exchange: Arc<PeerExchange>,
     peer: Region,
     greeted: Option<Instant>,
+    endpoints: EndpointFollower,
 }
 
 impl Periodic for Sender {
@@ -87,8 +94,10 @@ impl Periodic for Sender {
             return Next::After(POLL_INTERVAL);
         }
         match tokio::time::timeout(EXCHANGE_TIMEOUT, exchange.exchange_once(&peer)).await {
-            Ok(Ok(())) => {
+            Ok(Ok(announced)) => {
                 self.greeted = Some(Instant::now());
+                // The known endpoints work, and a later exchange tries again.
+                let _ = self.endpoints.follow(exchange, &peer, announced).await;
                 return Next::Now;
             }
             Ok(Err(error)) => exchange.record_failure(&self.peer, &error.to_string()),
@@ -113,7 +122,11 @@ impl PeerExchange {
     }
 
     /// Greets a peer, checks whether either Region was rolled back, and delivers the next batch.
-    pub(super) async fn exchange_once(&self, peer: &RegionPeer) -> Result<(), ExchangeError> {
+    /// Returns the endpoints that the peer has announced.
+    pub(super) async fn exchange_once(
+        &self,
+        peer: &RegionPeer,
+    ) -> Result<Vec<String>, ExchangeError> {
         let (transport, view) = (self.transport()?, self.region.view());
         let (welcome, aad) = self.greet(transport, &view, peer).await?;
         let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::InvalidMessage)?;
@@ -126,9 +139,11 @@ impl PeerExchange {
                 "reached a peer Region again");
         }
         if out_of_step || !self.region.node().is_leader() {
-            return Ok(());
+            return Ok(welcome.endpoints);
         }
-        let Some(telling) = self.next_batch(&view, &peer.region)? else { return Ok(()) };
+        let Some(telling) = self.next_batch(&view, &peer.region)? else {
+            return Ok(welcome.endpoints);
+        };
         let (stream, count) = (telling.stream.clone(), telling.messages.len());
         let letter = encrypt_message(&welcome.receiver, &aad, &telling.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
@@ -142,7 +157,8 @@ impl PeerExchange {
         metrics::count_region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
         let confirm = proto::ConfirmMessages { region, stream, through };
-        self.propose_checked(command::Operation::ConfirmMessages(confirm)).await
+        self.propose_checked(command::Operation::ConfirmMessages(confirm)).await?;
+        Ok(welcome.endpoints)
     }
 
     pub(super) fn transport(&self) -> Result<&dyn RegionTransport, ExchangeError> {
@@ -230,7 +246,10 @@ impl PeerExchange {
         Ok((!messages.is_empty()).then_some(Telling { stream, first, messages }))
     }
 
-    async fn propose_checked(&self, operation: command::Operation) -> Result<(), ExchangeError> {
+    pub(super) async fn propose_checked(
+        &self,
+        operation: command::Operation,
+    ) -> Result<(), ExchangeError> {
         match self.region.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(rejected)) => {
                 Err(ExchangeError::Rejected(rejected.reason()))

@@ -28,6 +28,12 @@ pub trait RegionTransport: Send + Sync {
         peer: &RegionPeer,
         question: Signed,
     ) -> Result<Signed, ExchangeError>;
+
+    /// Returns a transport that can try an endpoint without disturbing the sessions of this one, or
+    /// `None` if this transport uses no endpoints.
+    fn with_own_connections(&self) -> Option<Box<dyn RegionTransport>> {
+        None
+    }
 }
 
 /// A transport between Regions in the same process.

@@ -21,6 +21,9 @@ pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
             Change::ShortenRenewalsToMs(_) => "ShortenOperatorRenewals",
             _ => return None,
         },
+        Operation::FollowRegionPeer(op) if op.endpoints != op.earlier_endpoints => {
+            "FollowRegionPeer"
+        }
         Operation::UseJoinToken(_) => "UseJoinToken",
         Operation::SetStrictArchive(_) => "SetStrictArchive",
         Operation::ChangeSeals(_) => "AddSeal",
@@ -77,6 +80,9 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
         Operation::CancelApproval(op) => details.text_if_any("request", &lower_hex(&op.id)),
         Operation::AcknowledgeGap(op) => details.text_list("gaps", &op.descriptions),
         Operation::AdvanceAuthority(op) => details.count("step", op.step),
+        Operation::FollowRegionPeer(op) => {
+            details.text_if_any("peer", &op.region).text_list("endpoints", &op.endpoints)
+        }
         Operation::UseJoinToken(op) => {
             details.text_if_any("nodeId", &NodeId(op.token.as_ref()?.node_id).to_string())
         }

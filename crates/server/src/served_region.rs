@@ -1,7 +1,7 @@
 //! The components that serve one Region on this node, and their background tasks.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use keystead_audit::AuditTrail;
 use keystead_background::{Job, TaskHandle, idle};
@@ -9,7 +9,7 @@ use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::{archive, drill, scheduled};
 use keystead_cloudtrail::{CloudTrail, DeliveryOptions};
 use keystead_kms::{Kms, KmsOptions};
-use keystead_lifecycle::cluster::Enrolment;
+use keystead_lifecycle::cluster::{Enrolment, OwnMachine};
 use keystead_lifecycle::issuer_keys::FileJwksStore;
 use keystead_lifecycle::seals::PreparedChanges;
 use keystead_lifecycle::{erasure, excluded_operators, key_stores, scheduler};
@@ -43,6 +43,8 @@ pub struct ServedRegion {
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
     pub preview_adoption: Option<AdoptionPreview>,
+    /// A node with a configuration file sets this before it serves.
+    pub own_machine: OnceLock<OwnMachine>,
     pub maintenance: MaintenanceSettings,
     pub prepared_seal_changes: PreparedChanges,
 }
@@ -70,6 +72,7 @@ impl ServedRegion {
             peer_exchange: exchange,
             enrolment,
             preview_adoption,
+            own_machine: OnceLock::new(),
             maintenance,
             prepared_seal_changes: prepared,
         })

@@ -80,6 +80,9 @@ pub const KV_DETAILS_VERSION: u32 = 13;
 pub const SALVAGED_NAMES_VERSION: u32 = 13;
 /// From this cluster version, the state records the members' machines and settings.
 pub const SETUP_VERSION: u32 = 13;
+/// From this cluster version, members record their ports for other Regions, and the endpoints of a peer
+/// follow its members.
+pub const PEER_ENDPOINTS_VERSION: u32 = 14;
 /// From this cluster version, a node's database may keep several records of changes in one row.
 pub const ROW_BUNDLES_VERSION: u32 = 13;
 /// From this cluster version, the state lists the people who sign in. Their sessions have their verified

@@ -37,4 +37,4 @@ pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, ru
 pub use identity::{ensure_ca, read_member_claim};
 pub use join_handler::{MemberJoinHandler, issue_admission};
 pub use keystead_raft::peer::{MemberState, StateAnswer, ask_for_state};
-pub use machine_record::keep_machine_recorded;
+pub use machine_record::{OwnMachine, keep_machine_recorded};

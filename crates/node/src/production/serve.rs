@@ -1,7 +1,6 @@
 //! The last phase: starts the background jobs, answers requests until a signal or a failure, and shuts
 //! down.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -51,6 +50,9 @@ pub(super) async fn serve(
     };
     let listeners = Listeners { clients: ports.clients, kmip, operators, other_regions };
 
+    let region_port = listeners.other_regions.as_ref().map(|port| port.address().port());
+    let machine = cluster::OwnMachine { settings: ports.shared_settings, region_port };
+    region.own_machine.get_or_init(|| machine.clone());
     ports.readiness.mark_started(regions.to_vec());
     keystead_server::answer_health_questions(&ports.readiness);
     tracing::info!(
@@ -62,7 +64,7 @@ pub(super) async fn serve(
         operations = %ports.monitoring_address,
         "serving"
     );
-    jobs.extend(spawn_membership_jobs(config, &region, ports.shared_settings, seeds));
+    jobs.extend(spawn_membership_jobs(config, &region, machine, seeds));
     let running = start_region(config, region, ports.readiness);
 
     let outcome = listeners.serve(config, running.clone(), signals).await;
@@ -74,13 +76,13 @@ pub(super) async fn serve(
 fn spawn_membership_jobs(
     config: &Config,
     region: &Arc<ServedRegion>,
-    shared_settings: BTreeMap<String, String>,
+    machine: cluster::OwnMachine,
     seeds: Option<Vec<String>>,
 ) -> Vec<TaskHandle> {
-    let context = (region.server.clone(), shared_settings);
+    let context = (region.server.clone(), machine);
     let mut jobs = vec![
         Job::MachineRecord
-            .spawn(context, |(server, settings)| cluster::keep_machine_recorded(server, settings)),
+            .spawn(context, |(server, machine)| cluster::keep_machine_recorded(server, machine)),
     ];
     let Some(seeds) = seeds else { return jobs };
     if config.cluster.heals || !config.cluster.seeds.is_empty() {

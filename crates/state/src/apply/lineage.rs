@@ -48,6 +48,8 @@ fn is_upkeep(command: &Command, operation: &Operation) -> bool {
         || matches!(
             operation,
             Operation::Tick(_)
+                | Operation::RecordMachine(_)
+                | Operation::FollowRegionPeer(_)
                 | Operation::RecordErased(_)
                 | Operation::SetStrictArchive(_)
                 | Operation::CreateAuditKeys(_)

@@ -176,6 +176,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ExpireMaterials(op) => imports::expire(next, op),
         Operation::CreateRegionIdentity(op) => regions::create_identity(next, op),
         Operation::AddRegionPeer(op) => regions::add_peer(next, op),
+        Operation::FollowRegionPeer(op) => regions::follow_peer(next, op),
         Operation::RemoveRegionPeer(op) => regions::remove_peer(next, op),
         Operation::ReplicateKey(op) => regions::offer_replica(next, command, op),
         Operation::ReceiveMessages(op) => regions::receive(next, command, op),

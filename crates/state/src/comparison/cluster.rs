@@ -139,6 +139,7 @@ impl Comparison<'_> {
                 public_keys,
                 ca_certificate,
                 endpoints,
+                member_endpoints: _,
                 connected_at,
             } = &**ours;
             let subject = RecordId::RegionPeer(region.clone());

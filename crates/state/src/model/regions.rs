@@ -23,6 +23,9 @@ pub struct RegionPeer {
     pub ca_certificate: Vec<u8>,
     /// The peer's addresses, as `host:port`.
     pub endpoints: Vec<String>,
+    /// Those of the endpoints that the peer has announced as its members'. Only these are removed
+    /// automatically.
+    pub member_endpoints: Vec<String>,
     pub connected_at: UnixMillis,
 }
 

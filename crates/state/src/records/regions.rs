@@ -24,6 +24,7 @@ pub(crate) fn encode_peer(peer: &RegionPeer) -> Vec<u8> {
         identity: peer.public_keys.clone(),
         authority: peer.ca_certificate.clone(),
         endpoints: peer.endpoints.clone(),
+        member_endpoints: peer.member_endpoints.clone(),
         added_ms: peer.connected_at.0,
     }
     .encode_to_vec()
@@ -36,6 +37,7 @@ pub(crate) fn read_peer(record: proto::RegionPeerRecord) -> Option<RegionPeer> {
         public_keys: record.identity,
         ca_certificate: record.authority,
         endpoints: record.endpoints,
+        member_endpoints: record.member_endpoints,
         connected_at: UnixMillis(record.added_ms),
     })
 }

@@ -34,7 +34,7 @@ fn connect(name: &str, cluster: u8, stream: u8) -> Operation {
             identity: vec![cluster; 20],
             authority: vec![cluster; 30],
             endpoints: vec!["kms.example.com:9474".into()],
-            added_ms: 0,
+            ..proto::RegionPeerRecord::default()
         }),
         stream: vec![stream; 16],
     })
@@ -594,6 +594,28 @@ fn updating_a_peers_endpoints_keeps_its_stream_positions() {
     assert_eq!(peer.endpoints, ["elsewhere.example.com:9474"]);
     assert_eq!(*regions.region_a.view.region_stream(&region(REGION_B)).unwrap(), before);
     assert_eq!(regions.region_a.run(connect(REGION_B, 9, 9)), rejected(Reason::RegionPeerExists));
+}
+
+#[test]
+fn endpoints_follow_the_members_unless_they_were_changed_meanwhile() {
+    let mut node = TwoRegions::replicated().region_a;
+    node.raise_version();
+    let follow = |earlier: &str, new: &[&str]| {
+        let endpoints = Vec::from_iter(new.iter().map(|one| (*one).to_owned()));
+        Operation::FollowRegionPeer(proto::FollowRegionPeer {
+            region: REGION_B.into(),
+            earlier_endpoints: vec![earlier.to_owned()],
+            member_endpoints: endpoints.clone(),
+            endpoints,
+        })
+    };
+    assert_eq!(node.run(follow("kms.example.com:9474", &["successor:9474"])), done());
+    assert_eq!(node.run(follow("kms.example.com:9474", &["late:9474"])), done());
+    assert_eq!(node.run(follow("successor:9474", &[])), rejected(Reason::Malformed));
+    node.reload();
+    let peer = node.view.region_peer(&region(REGION_B)).unwrap();
+    assert_eq!(peer.endpoints, ["successor:9474"]);
+    assert_eq!(peer.member_endpoints, peer.endpoints);
 }
 
 #[test]

@@ -71,6 +71,22 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     Ok(done())
 }
 
+/// Changes only the endpoints. The peer's identity stays, so this needs no approval.
+pub(super) fn follow_peer(next: &mut Transition<'_>, op: &proto::FollowRegionPeer) -> OpResult {
+    let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
+    if op.endpoints.is_empty() {
+        return Err(Reason::Malformed.into());
+    }
+    let mut peer =
+        RegionPeer::clone(next.view.region_peer(&region).ok_or(Reason::RegionPeerNotFound)?);
+    if peer.endpoints == op.earlier_endpoints {
+        peer.endpoints.clone_from(&op.endpoints);
+        peer.member_endpoints.clone_from(&op.member_endpoints);
+        next.put_region_peer(peer);
+    }
+    Ok(done())
+}
+
 /// Removes a peer. Its replicas stay listed as related keys, but primaries stop waiting for them to
 /// confirm changes. If a primary is being moved to that peer, the move is cancelled. Before
 /// `FAILOVER_VERSION`, such a move makes this command fail instead.
