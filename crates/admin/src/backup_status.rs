@@ -19,6 +19,9 @@ pub(crate) async fn describe(
     let ages = backup_ages(&region.server, schedule).await;
     let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
     let copies = Vec::from_iter(schedule.copy_destinations.iter().map(|place| place.status()));
+    // This comes before the view, which then has any settings that were recorded meanwhile.
+    let machine = region.own_machine.get();
+    let has_new_settings = machine.is_some_and(|own| own.has_unrecorded_settings(&region.server));
     let (archive, view) = (region.maintenance.archive.as_ref(), region.server.view());
     let site_loss = match (archive, copies.iter().filter_map(|it| it.newest_backup_age).min()) {
         _ if view.lineage().is_drill() => "all changes of this drill, which stores none".to_owned(),
@@ -28,7 +31,7 @@ pub(crate) async fn describe(
         (Some(_), _) if region.server.node().leader().is_none() => {
             "unknown: this node has no leader, and may lack changes".to_owned()
         }
-        (Some(archive), _) => archive.site_loss(&view),
+        (Some(archive), _) => archive.site_loss(&view, has_new_settings),
         (None, Some(age)) => format!(
             "the changes of the last {} s, new keys included, unless another member writes an archive",
             age.as_secs()

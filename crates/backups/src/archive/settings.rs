@@ -85,8 +85,9 @@ impl Archive {
         let _ = timeout(FLUSH_TIMEOUT, waiting).await;
     }
 
-    /// Says what a loss of the site would cost now, at most.
-    pub fn site_loss(&self, view: &View) -> String {
+    /// Says what a loss of the site would cost now, at most. `has_new_settings` says that this
+    /// node has started with settings that `view` lacks.
+    pub fn site_loss(&self, view: &View, has_new_settings: bool) -> String {
         let mut statuses: Vec<_> = self.places.iter().map(|place| place.status()).collect();
         // A restore would find several histories, and this cluster may lack changes of the others.
         if let Some(conflict) = statuses.iter().flat_map(|status| status.conflicts(view)).next() {
@@ -103,6 +104,7 @@ impl Archive {
             };
         };
         match view.last_change_index().saturating_sub(index) {
+            0 if has_new_settings => "the settings with which this node has started".to_owned(),
             0 => "no change".to_owned(),
             entries => format!("the changes after {time}; log entries: {entries}"),
         }

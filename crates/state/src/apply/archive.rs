@@ -30,7 +30,6 @@ pub(super) fn is_bookkeeping(command: &Command, operation: &Operation) -> bool {
         Operation::Tick(_) => command.audit.is_none(),
         Operation::RecordKeyUses(_)
         | Operation::RecordForwarded(_)
-        | Operation::RecordMachine(_)
         | Operation::CreateToken(_)
         | Operation::RenewToken(_)
         | Operation::AnchorAudit(_)

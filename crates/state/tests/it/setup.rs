@@ -32,6 +32,16 @@ fn value(node: &TestNode) -> Option<&str> {
 }
 
 #[test]
+fn a_report_is_a_change_that_the_archive_must_get() {
+    let mut node = cluster_with(None);
+    let before = node.view.last_change_index();
+    let settings = [(NAME.to_owned(), "9".to_owned())].into();
+    let machine = Some(MachineRecord { node_id: 1, settings, ..MachineRecord::default() });
+    node.run(Operation::RecordMachine(RecordMachine { machine, members: ALL.to_vec() }));
+    assert!(node.view.last_change_index() > before);
+}
+
+#[test]
 fn a_setting_comes_changes_and_goes_with_a_majority() {
     let mut node = cluster_with(None);
     for (old, new) in [(None, Some("9")), (Some("9"), Some("5")), (Some("5"), None)] {

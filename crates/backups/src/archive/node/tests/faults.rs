@@ -15,6 +15,14 @@ fn refuse(store: &MemoryStore, operation: Option<Operation>, prefix: &str, kind:
 }
 
 #[tokio::test(start_paused = true)]
+async fn settings_that_the_state_lacks_would_be_lost() {
+    let site = Site::new(&MemoryStore::new(1), OFTEN).await;
+    assert_eq!(site.site_loss(), "no change");
+    assert!(site.archive().site_loss(&site.server.view(), true).contains("settings"));
+    site.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn passing_faults_lose_nothing() {
     let seeds = std::env::var("KEYSTEAD_STORE_SEEDS").map_or(2, |count| count.parse().unwrap());
     for seed in 0..seeds {

@@ -208,7 +208,7 @@ impl Site {
     }
 
     pub fn site_loss(&self) -> String {
-        self.archive().site_loss(&self.server.view())
+        self.archive().site_loss(&self.server.view(), false)
     }
 
     pub fn stopped_by(&self) -> Option<ForkCause> {
