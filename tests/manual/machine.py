@@ -81,15 +81,21 @@ class Machine:
     def stop(self):
         """Ends all processes of the machine, also those that its commands have left running."""
         if self.holder.poll() is None:
-            namespace = os.readlink(f"/proc/{self.holder.pid}/ns/uts")
-            for pid in filter(str.isdigit, os.listdir("/proc")):
-                # A process may end meanwhile.
-                with contextlib.suppress(OSError):
-                    if os.readlink(f"/proc/{pid}/ns/uts") == namespace:
-                        os.kill(int(pid), signal.SIGKILL)
+            self.kill_programs()
         for process in (*self.background, self.holder):
             process.kill()
             process.wait()
+
+    def kill_programs(self):
+        """Kills whatever runs on the machine, and returns whether anything did."""
+        namespace, has_killed = os.readlink(f"/proc/{self.holder.pid}/ns/uts"), False
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            # A process may end meanwhile.
+            with contextlib.suppress(OSError):
+                if pid != self.holder.pid and os.readlink(f"/proc/{pid}/ns/uts") == namespace:
+                    os.kill(pid, signal.SIGKILL)
+                    has_killed = True
+        return has_killed
 
     def command(self, text):
         """A shell of the machine's that runs a text and ends at the first command that fails."""

@@ -48,18 +48,25 @@ class Years:
         self.judge.revoke(others[1])
 
     def power_cut_of_one_machine(self, host: str) -> None:
-        self.site.systemctl("kill", host)
+        self.site.cut_power(host)
         self.work_without(host)
         self.operator.attend("MemberUnreachable")
 
     def power_cut_of_all_machines(self, host: str) -> None:
         self.judge.revoke(host)
         self.judge.store(host)
-        self.site.systemctl("kill", *HOSTS)
+        self.site.cut_power(*HOSTS)
         self.site.systemctl("start", *HOSTS)
 
+    def cut_power_after(self, event: str) -> None:
+        """The kernel syncs a file after 30 seconds, so only an early cut can drop a write."""
+        self.site.note(f"power cut of all machines after {event}")
+        self.site.cut_power(*HOSTS)
+        self.site.systemctl("start", *HOSTS)
+        self.judge.await_service()
+
     def damaged_database(self, host: str) -> None:
-        self.site.systemctl("kill", host)
+        self.site.cut_power(host)
         self.site.run(host, f"shred --exact --iterations=1 {DATA}/db/MANIFEST-*")
         self.work_without(host)
         self.site.systemctl("start", host)
@@ -87,6 +94,7 @@ class Years:
 
     def year_switched_off(self, _host: str) -> None:
         self.site.systemctl("stop", *HOSTS)
+        self.site.cut_power(*HOSTS)
         self.site.clock.advance(YEAR)
         self.site.systemctl("start", *HOSTS)
         # The KMIP client's own certificate may have ended. All else must work without a person.
@@ -120,6 +128,7 @@ class Years:
     def live(self, years: int) -> None:
         plan, step = self.plan(years), 0
         self.judge.store(HOSTS[0])
+        self.cut_power_after("the installation")
         self.operator.attend()
         while self.site.clock.ahead < years * YEAR + STEP:
             host = self.random.choice(HOSTS)
@@ -127,11 +136,17 @@ class Years:
             # The judge comes first, so that a late warning is an outage.
             self.judge.store(host, [self.random.choice(["aws", "transit", "kmip"])])
             self.judge.check_service()
+            commands = self.operator.real_commands()
             self.operator.attend(has_jumped=True)
+            if self.operator.real_commands() > commands:
+                self.cut_power_after("the operator's commands")
+            elif self.random.randrange(STEPS_PER_YEAR) == 0:
+                self.cut_power_after("a month's renewals, rotations and backups")
             if fault := plan.get(step):
                 self.site.note(f"{fault.__name__.replace('_', ' ')} ({host})")
                 fault(host)
                 self.judge.await_service()
+                self.cut_power_after("the repair")
                 self.operator.attend()
                 self.judge.check_history([host])
             step += 1
@@ -147,6 +162,7 @@ class Years:
         judge, commands = self.judge, self.operator.commands.copy()
         rights = len(judge.revoked) + len(judge.excluded)
         print(f"{self.site.clock.ahead.days} days, and {judge.calls} calls of clients.")
+        print(f"Machines lost their power {self.site.power_cuts} times.")
         print(f"The judge knows {len(judge.stored)} secrets, and {rights} rights that have ended.")
         print(f"Commands that only {ACCELERATED} caused: {commands.pop(ACCELERATED, 0)}")
         print(f"Other commands of the operator: {commands.total()}")

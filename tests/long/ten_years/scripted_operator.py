@@ -19,7 +19,6 @@ PASSING = {"Starting", "ClockOffset"}
 LACKS_ROOM = {"DiskFull", "DiskLow", "DiskFillsUp", "AuditRecordsAtRisk"}
 # A prepared cluster needs no commands for anything else, such as a node's certificate.
 EXPECTED_WITH_COMMANDS = {
-    "ClockLeapt",
     "DataSetAside",
     "KitCaExpires",
     "KmipCertificateExpires",
@@ -49,6 +48,10 @@ class Operator:
             self.site.machines[host].run(line, ["yes"])
         else:
             self.site.run(host, line)
+
+    def real_commands(self) -> int:
+        """Counts the commands so far that an operator with a real clock would have needed too."""
+        return self.commands.total() - self.commands[ACCELERATED]
 
     def ask(self, host: str = LAPTOP) -> dict[str, Any]:
         return dict(json.loads(self.site.attempt(host, "keystead health --output json").stdout))
@@ -85,8 +88,8 @@ class Operator:
     def follow(self, finding: Finding) -> bool:
         """Takes the finding's next step. Returns false if that is to wait."""
         condition = self.reason = finding["Condition"]
-        if condition == "ClockLeapt" and not self.was_switched_off:
-            self.reason = ACCELERATED
+        if condition == "ClockLeapt":
+            return self.confirm_time()
         if finding["Commands"] and condition in EXPECTED_WITH_COMMANDS:
             # A node takes some seconds to load what was installed.
             if finding["Commands"] in self.done:
@@ -107,6 +110,17 @@ class Operator:
             return False
         assert condition in PASSING, f"an unexpected finding: {json.dumps(finding, indent=2)}"
         return False
+
+    def confirm_time(self) -> bool:
+        """Health leaves it to a person whether the clocks are right. Here they always are."""
+        if not self.was_switched_off:
+            self.reason = ACCELERATED
+        line = "keystead cluster confirm-time"
+        if line in self.done:
+            return False
+        self.done.append(line)
+        self.enter(line)
+        return True
 
     def run_commands(self, finding: Finding) -> None:
         for command in finding["Commands"]:

@@ -7,6 +7,7 @@ import re
 import subprocess
 
 from cluster.machine_clock import MachineClock
+from long.ten_years.disk import Disk
 from manual.conftest import PROGRAM
 from manual.machine import NETWORK, Machine, eventually
 from manual.prepared_site import PASSPHRASE
@@ -17,15 +18,16 @@ from support.pages import ROOT
 HOSTS = ("kms-0.example", "kms-1.example", "kms-2.example")
 LAPTOP = "laptop"
 TRAIL = "/var/log/keystead"
-DISK_BYTES = {DATA: 512 << 20, TRAIL: 128 << 20}
+SETTINGS = "/etc/keystead"
+OWN_BACKUPS = "/var/backups/keystead"
+# Each folder that a node writes has its own disk, so that a sync in one saves nothing in another.
+DISK_BYTES = {DATA: 512 << 20, TRAIL: 128 << 20, SETTINGS: 16 << 20, OWN_BACKUPS: 256 << 20}
 BACKUPS = "/mnt/backups"
 FOREIGN_FILE = "of-another-program"
 
 
 class Site:
     def __init__(self, folder: pathlib.Path) -> None:
-        # The date on which each host last lost its disks.
-        self.lost_on: dict[str, str] = {}
         """`folder` is on all machines, and outlasts them, like a file server in another site."""
         assert os.getppid() == 1, "run this with `scripts/long ten-years`, which isolates it"
         for command in (
@@ -41,6 +43,10 @@ class Site:
         (folder / "backups").mkdir()
         self.clock = MachineClock(folder)
         self.machines: dict[str, Machine] = {}
+        self.disks: dict[str, dict[str, Disk]] = {}
+        # The date on which each host last lost its disks.
+        self.lost_on: dict[str, str] = {}
+        self.power_cuts = 0
         self.numbers = itertools.count(10)
         self.provide(LAPTOP, *HOSTS)
         self.laptop = self.machines[LAPTOP]
@@ -50,13 +56,17 @@ class Site:
         for host in hosts:
             machine = self.machines[host] = Machine(host, next(self.numbers))
             machine.start([str(ROOT), str(PROGRAM.parent), str(self.folder)])
-            for disk, size in DISK_BYTES.items():
-                machine.run(
-                    f"mkdir -p {disk} && mount -t tmpfs -o size={size},mode=700 disk {disk}"
-                )
+            self.disks[host] = {
+                folder: Disk(machine.run, machine.path(""), "/disks", folder, size)
+                for folder, size in DISK_BYTES.items()
+            }
             machine.run(f"touch /usr/local/bin/keystead\n{PACKAGE}\nmkdir -p /run/systemd/system")
             machine.run(f"mkdir -p {BACKUPS} && mount --bind {self.folder}/backups {BACKUPS}")
-            machine.run(f"chown keystead: {BACKUPS} {' '.join(DISK_BYTES)}")
+            # The package sets the owners and modes only of folders that it creates.
+            private = f"{DATA} {TRAIL} {OWN_BACKUPS}"
+            machine.run(f"chown keystead: {BACKUPS} {private} && chmod 700 {private}")
+            machine.run(f"chgrp keystead {SETTINGS} && chmod 1775 {SETTINGS}")
+            machine.run(f"sync --file-system {' '.join(DISK_BYTES)}")
             machine.write("/usr/local/bin/systemctl", SYSTEMCTL, 0o755)
             # The three nodes share this computer's processors.
             machine.write("/etc/default/keystead", "KEYSTEAD_CLUSTER_ELECTION_TIMEOUT=2s\n")
@@ -91,6 +101,21 @@ class Site:
         for host in hosts:
             self.run(host, f"systemctl {verb} keystead")
 
+    def cut_power(self, *hosts: str) -> None:
+        """The machines lose what they had not synced. Their nodes do not start again."""
+        machines = [self.machines[host] for host in hosts]
+        disks = [disk for host in hosts for disk in self.disks[host].values()]
+        # The programs end first, because none would live to see its disk fail.
+        eventually(lambda: not sum(machine.kill_programs() for machine in machines))
+        for disk in disks:
+            disk.cut_power()
+        # This waits until the last thread of each node has closed its files.
+        for host in hosts:
+            self.run(host, "flock /tmp/node.lock true")
+        for disk in disks:
+            disk.restore_power()
+        self.power_cuts += len(hosts)
+
     def await_ready(self, *hosts: str) -> None:
         line = " && ".join(f"curl --fail --silent {host}:9472/readyz" for host in hosts)
         eventually(lambda: self.attempt(LAPTOP, line).returncode == 0)
@@ -103,12 +128,7 @@ class Site:
 
     def fill(self, host: str, disk: str) -> None:
         """Another program takes all but a hundredth of the disk."""
-        path = pathlib.Path(self.machines[host].path(disk))
-        space, size = os.statvfs(path), DISK_BYTES[disk]
-        is_own = path.stat().st_dev != path.parent.stat().st_dev
-        assert is_own and space.f_blocks * space.f_frsize == size, f"{disk} is not the small disk"
-        with (path / FOREIGN_FILE).open("wb") as file:
-            os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - size // 100)
+        self.disks[host][disk].fill(FOREIGN_FILE)
 
     def keep_logs(self) -> None:
         for host, machine in self.machines.items():
