@@ -1,7 +1,7 @@
 //! Writes the scheduled backups, and tests each by a restore.
 
 use std::fs::{self};
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use keystead_storage::remove_if_exists;
 use tokio::time::sleep;
 
 use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failure};
-use super::owner::{BackupOwner, file_names};
+use super::owner::{BackupOwner, WrittenBy, file_names};
 use crate::restore_check::encode_samples;
 use crate::retention::{Candidate, RetentionRule, Selection};
 use crate::schedule::{SAMPLES_EXTENSION, SCRATCH_EXTENSION, Schedule};
@@ -166,6 +166,7 @@ fn create_backup(folder: &BackupDir, region: &RegionServer, view: &View) -> io::
     fs::create_dir_all(&schedule.dir)?;
     let name = owner.backup_name(clock::now());
     remove_abandoned_drafts(&schedule.dir, owner, &name);
+    remove_interrupted_tests(&schedule.dir, owner);
     let path = schedule.dir.join(name);
     if fs::symlink_metadata(&path).is_ok() {
         return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
@@ -211,12 +212,29 @@ pub(super) fn remove_abandoned_drafts(dir: &Path, owner: &BackupOwner, newest: &
     }
 }
 
+/// Removes the copies of the state that this node's interrupted test restores have left. Each takes
+/// far more room than a backup, and the node never repeats a test once it has a newer backup.
+fn remove_interrupted_tests(dir: &Path, owner: &BackupOwner) {
+    for name in file_names(dir).unwrap_or_default() {
+        let path = dir.join(&name);
+        let is_own = owner.identify_writer(&name, None) == WrittenBy::ThisCluster
+            && !owner.is_from_other_node(&name);
+        if is_own && path.with_extension(SAMPLES_EXTENSION).exists() {
+            // If this fails, the removal of the backup tries again, and reports its error.
+            drop(fs::remove_dir_all(path.with_added_extension(SCRATCH_EXTENSION)));
+        }
+    }
+}
+
 /// Writes a backup, and a file of samples against which the test restore checks the keys.
 fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
-    fs::write(
-        path.with_extension(SAMPLES_EXTENSION),
-        encode_samples(region, view).map_err(io::Error::other)?,
-    )?;
+    let samples = encode_samples(region, view).map_err(io::Error::other)?;
+    let mut file = fs::File::create(path.with_extension(SAMPLES_EXTENSION))?;
+    file.write_all(&samples)?;
+    // After a power cut, a backup with no samples would count as verified, and one with empty samples
+    // would pass its test without the use of a key.
+    file.sync_all()?;
+    keystead_atomic_file::sync_folder_of(path)?;
     let mut draft = Draft::named(path, path.with_extension(PARTIAL_EXTENSION))?;
     backup::write(view, region.node().status().term, region.keyring(), draft.file())?;
     draft.place()
