@@ -20,6 +20,7 @@ mod disk;
 mod election;
 mod erase;
 mod failpoint;
+mod file_check;
 mod healer;
 mod healing;
 mod health;

@@ -6,6 +6,7 @@ mod rocks;
 mod rocks_helpers;
 #[cfg(any(test, feature = "testkit"))]
 mod sim;
+mod verification;
 mod watermark_file;
 
 pub use memory::MemStore;

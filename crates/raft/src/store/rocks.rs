@@ -5,9 +5,10 @@
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rocksdb::{
     ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME,
     IteratorMode, Options, ReadOptions, WriteBatch,
@@ -15,6 +16,7 @@ use rocksdb::{
 
 use super::MemStore;
 use super::rewrite;
+use super::verification::{self, DirectoryId};
 use super::watermark_file::WatermarkFile;
 use crate::advice::RECOVERY_ADVICE;
 use crate::store::rocks_helpers::{cf_handle, io_error};
@@ -46,9 +48,24 @@ pub struct RocksStore {
     // `None` once the store is closed.
     db: RwLock<Option<DB>>,
     watermark: WatermarkFile,
+    directory_id: DirectoryId,
+    /// Held while the files are open a second time, which must end before the process exits.
+    verifying: Mutex<()>,
+    is_closing: AtomicBool,
 }
 
 impl RocksStore {
+    fn new(path: &Path, db: RwLock<Option<DB>>, watermark: WatermarkFile) -> io::Result<Self> {
+        Ok(Self {
+            path: path.to_owned(),
+            db,
+            watermark,
+            directory_id: DirectoryId::of(path)?,
+            verifying: Mutex::new(()),
+            is_closing: AtomicBool::new(false),
+        })
+    }
+
     /// Opens or creates the store in this directory, which stays locked until the store is closed.
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
@@ -67,7 +84,7 @@ impl RocksStore {
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
         let watermark = WatermarkFile::open(&path.join(WATERMARK_FILE))
             .map_err(|error| failed(error.to_string()))?;
-        Ok(Self { path: path.to_owned(), db, watermark })
+        Self::new(path, db, watermark).map_err(|error| failed(error.to_string()))
     }
 
     /// Opens the store as it is now. This takes no lock and writes nothing, so a node may start.
@@ -79,7 +96,7 @@ impl RocksStore {
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_for_read_only(&options, path, Column::ALL.map(Column::name), false);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
-        Ok(Self { path: path.to_owned(), db, watermark })
+        Self::new(path, db, watermark).map_err(|error| failed(error.to_string()))
     }
 
     /// Reads the watermark of the store in this directory, without opening the database.
@@ -176,11 +193,31 @@ impl Store for RocksStore {
         self.with_db(|db| rewrite::rewrite_all_files(db, &self.path))
     }
 
+    fn check_files_exist(&self) -> io::Result<()> {
+        self.directory_id.check_is_at(&self.path)?;
+        if !self.path.join(CURRENT_FILE).try_exists()? {
+            let what = format!("its file {CURRENT_FILE} is missing");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+        }
+        Ok(())
+    }
+
+    fn verify_files(&self) -> io::Result<()> {
+        let _verifying = self.verifying.lock();
+        self.check_files_exist()?;
+        verification::evict_from_cache(&self.path)?;
+        let options = database_options().map_err(io_error)?;
+        let reopened = self.with_db(|db| verification::open_again(db, &self.path, options))?;
+        verification::read_all_rows(&reopened, &self.is_closing)
+    }
+
     fn is_blocking(&self) -> bool {
         true
     }
 
     fn close(&self) -> io::Result<()> {
+        self.is_closing.store(true, Ordering::Relaxed);
+        let _verifying = self.verifying.lock();
         // Cancel background work first, so that no long operation keeps the store open.
         if let Some(db) = &*self.db.read() {
             db.cancel_all_background_work(false);

@@ -155,6 +155,23 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
+    /// Checks that the store's files are still in their place. This reads none of them.
+    ///
+    /// # Errors
+    /// As [`Store::verify_files`].
+    fn check_files_exist(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Reads all files from the device, and checks that they hold what was written. This takes as long
+    /// as reading the whole store, and changes nothing.
+    ///
+    /// # Errors
+    /// The store would not open again. It stays usable as far as it was.
+    fn verify_files(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Whether calls may wait for a device. Such calls are kept off the async runtime's threads.
     fn is_blocking(&self) -> bool;
 

@@ -116,6 +116,12 @@ impl SnapshotStore {
         false
     }
 
+    /// Like [`Self::is_damaged`], but also reads a snapshot that was intact before.
+    pub(crate) fn is_damaged_now(&self) -> bool {
+        self.lock().iter_mut().for_each(|kept| kept.is_verified = false);
+        self.is_damaged()
+    }
+
     /// Call this only before Raft starts, which expects a snapshot to stay.
     pub(crate) fn discard_if_damaged(&self) {
         if self.is_damaged() {

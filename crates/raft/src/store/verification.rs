@@ -1,0 +1,98 @@
+//! Checks whether the files of an open RocksDB database would open again.
+//!
+//! The open database cannot tell: it keeps using files that were deleted, and never reads its
+//! write-ahead log or its manifest again. So the check opens the directory a second time, read-only.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rocksdb::{DB, Options, ReadOptions};
+use rustix::fs::{Access, Advice, access, fadvise};
+
+use super::rocks_helpers::{cf_handle, io_error};
+use crate::traits::Column;
+
+const LOCK_FILE: &str = "LOCK";
+
+/// The device and the inode of a directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct DirectoryId(u64, u64);
+
+impl DirectoryId {
+    pub(super) fn of(directory: &Path) -> io::Result<Self> {
+        let metadata = fs::metadata(directory)?;
+        Ok(Self(metadata.dev(), metadata.ino()))
+    }
+
+    /// Fails unless `directory` is still this one, and this process may write to it.
+    pub(super) fn check_is_at(self, directory: &Path) -> io::Result<()> {
+        match Self::of(directory) {
+            Ok(found) if found == self => {}
+            Ok(_) => return Err(damage("another directory has taken its place")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(damage("its directory was deleted or moved"));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(access(directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?)
+    }
+}
+
+/// Opens the files in `directory` as a start would, but changes nothing. The result must have every
+/// write that `running` has made so far.
+pub(super) fn open_again(running: &DB, directory: &Path, mut options: Options) -> io::Result<DB> {
+    // The second instance opens all tables at once, so `running` may delete them afterwards.
+    options.set_max_open_files(-1);
+    options.set_max_file_opening_threads(1);
+    let columns = Column::ALL.map(Column::name);
+    let written = running.latest_sequence_number();
+
+    running.disable_file_deletions().map_err(io_error)?;
+    let opened = DB::open_cf_for_read_only(&options, directory, columns, false);
+    running.enable_file_deletions().map_err(io_error)?;
+
+    let opened = opened.map_err(io_error)?;
+    match written.saturating_sub(opened.latest_sequence_number()) {
+        0 => Ok(opened),
+        missing => Err(damage(&format!("its files lack the last {missing} writes"))),
+    }
+}
+
+/// Makes the next reads of the files come from the disk. The kernel's cache would hide its damage.
+pub(super) fn evict_from_cache(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        // Closing the lock file would release this process's lock on it.
+        if entry.file_name() == LOCK_FILE || !entry.file_type().is_ok_and(|kind| kind.is_file()) {
+            continue;
+        }
+        // RocksDB reports a file that it needs and cannot open.
+        if let Ok(file) = File::open(entry.path()) {
+            // A file system without this call has no cache that it could clear.
+            let _ = fadvise(&file, 0, None, Advice::DontNeed);
+        }
+    }
+    Ok(())
+}
+
+/// Reads every row, which compares each block with its checksum. Ends early once `is_closing` is set.
+pub(super) fn read_all_rows(database: &DB, is_closing: &AtomicBool) -> io::Result<()> {
+    for column in Column::ALL {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let mut rows = database.raw_iterator_cf_opt(cf_handle(database, column)?, options);
+        rows.seek_to_first();
+        while rows.valid() && !is_closing.load(Ordering::Relaxed) {
+            rows.next();
+        }
+        rows.status().map_err(io_error)?;
+    }
+    Ok(())
+}
+
+fn damage(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
+}
