@@ -35,14 +35,20 @@ impl FipsSettings {
 
     /// Applies the settings to this process. Call this before any use of a key.
     pub fn enforce(self) -> Result<()> {
+        self.check_build()?;
+        if self.refuse_unapproved {
+            fips::refuse_unapproved();
+        }
+        Ok(())
+    }
+
+    /// Fails if the settings need another build of the program.
+    pub fn check_build(self) -> Result<()> {
         ensure!(
             fips::IS_BUILD || !self.require_module,
             "fips.require_module is true, but this is the ordinary build, which has no FIPS module; \
              install keystead-fips"
         );
-        if self.refuse_unapproved {
-            fips::refuse_unapproved();
-        }
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod audit;
+pub mod config_files;
 pub mod declared;
 pub mod dev;
 pub mod earlier_cluster;

@@ -59,7 +59,12 @@ pub fn register_secret(value: &str) {
         quoted[1..quoted.len() - 1].to_owned()
     };
     let once = escape(value);
-    hidden.extend([escape(&once), once, value.to_owned()]);
+    // A running node reads its configuration again and again.
+    for form in [escape(&once), once, value.to_owned()] {
+        if !hidden.contains(&form) {
+            hidden.push(form);
+        }
+    }
 }
 
 /// Calls [`register_secret`] for each command line argument that looks like a key, and for the
