@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use keystead_admin_api::proto::{HealthRequest, HealthResponse, MembersRequest, MembersResponse};
 use keystead_background::spawn_for_request;
+use keystead_server::health;
 use tonic::{Request, Response, Status};
 
 use crate::service::AdminService;
@@ -21,9 +22,12 @@ impl AdminService {
         let call = self.call(&request, "Health", "").begin(true).await?;
         let recording = spawn_for_request(audited::finish(call, Ok(())));
         let recording = tokio::time::timeout(RECORD_TIMEOUT, recording);
-        let (answer, _) =
-            tokio::join!(keystead_server::health::of_cluster(&self.readiness), recording);
-        Ok(Response::new(HealthResponse { json: answer.encode() }))
+        let asking = match request.get_ref().check_id {
+            Some(id) => health::of_checked_cluster(&self.readiness, id),
+            None => health::of_cluster(&self.readiness),
+        };
+        let (answer, _) = tokio::join!(asking, recording);
+        Ok(Response::new(HealthResponse { json: answer.encode(), honours_check_id: true }))
     }
 
     pub(crate) async fn members_and_health(
@@ -34,8 +38,8 @@ impl AdminService {
         if !input.with_health {
             return Ok(listing.await);
         }
-        let health = keystead_server::health::of_responsive_members(&self.readiness);
-        let (listed, answer) = tokio::join!(listing, health);
+        let asking = health::of_responsive_members(&self.readiness);
+        let (listed, answer) = tokio::join!(listing, asking);
         Ok(MembersResponse { health: answer.encode(), ..listed })
     }
 }

@@ -103,7 +103,7 @@ pub enum Command {
     /// List what the cluster needs, each with its next step.
     ///
     /// The exit status is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).
-    Health(ShowNodeArguments),
+    Health(health::HealthArguments),
     /// Say why the node on this machine does not serve; the report has no secrets.
     Diagnose(diagnose::DiagnoseArguments),
     /// Unseal a node with a passphrase or shares.

@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::condition::{Scope, Severity};
 use crate::finding::Finding;
+use crate::list::Condition;
+
+const BROKEN_LINK_ADVICE: &str = "Check the firewall, the routes and DNS between these two machines, \
+    and compare their clocks. Each member must reach every other at its cluster.advertise. Restart \
+    no member meanwhile.";
 
 /// The states of a monitoring plugin, with its exit codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +49,12 @@ pub struct Answer {
     /// The members that have answered.
     pub asked: Vec<String>,
     pub not_asked: Vec<NotAsked>,
+    /// The members that have not ended the restart check for which the question has asked.
+    #[serde(default)]
+    pub checking: Vec<String>,
+    /// The members that have answered the last calls of those who were asked.
+    #[serde(default)]
+    pub reached: Vec<String>,
 }
 
 impl Answer {
@@ -60,6 +71,8 @@ impl Answer {
         for answer in answers {
             all.asked.extend(answer.asked);
             all.not_asked.extend(answer.not_asked);
+            all.checking.extend(answer.checking);
+            all.reached.extend(answer.reached);
             for finding in answer.findings {
                 groups.entry(finding.identity()).or_default().push(finding);
             }
@@ -70,9 +83,22 @@ impl Answer {
             all.findings
                 .extend(best.filter(|one| is_unanimous || one.scope() != Scope::AllMembers));
         }
+        all.explain_broken_links();
         all.findings.sort_by_key(|one| (Reverse(one.severity), one.known_condition()));
         all.asked.sort();
         all
+    }
+
+    /// A member that one member misses and another reaches needs no start.
+    fn explain_broken_links(&mut self) {
+        for finding in &mut self.findings {
+            let is_reached = finding.member.as_ref().is_some_and(|it| self.reached.contains(it));
+            if finding.is(Condition::MemberUnreachable) && is_reached {
+                finding.cause.push_str(" It runs, and answers another member.");
+                BROKEN_LINK_ADVICE.clone_into(&mut finding.next);
+                finding.commands.clear();
+            }
+        }
     }
 
     /// Returns the findings that are more than advice.
@@ -107,8 +133,15 @@ impl Answer {
         })
     }
 
+    /// Returns the form for other members and for commands, which also has the fields that nobody prints.
     pub fn encode(&self) -> Vec<u8> {
-        self.to_json().to_string().into_bytes()
+        let mut json = self.to_json();
+        for (field, members) in [("Checking", &self.checking), ("Reached", &self.reached)] {
+            if !members.is_empty() {
+                json[field] = members.clone().into();
+            }
+        }
+        json.to_string().into_bytes()
     }
 
     /// Returns `None` for anything else, such as the empty field of a node before 0.6.0.
@@ -120,11 +153,10 @@ impl Answer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::list::Condition;
 
     fn of(member: &str, conditions: &[Condition]) -> Answer {
         let findings = conditions.iter().map(|one| Finding::of(*one).found_by(member)).collect();
-        Answer { findings, asked: vec![member.to_owned()], not_asked: Vec::new() }
+        Answer { findings, asked: vec![member.to_owned()], ..Answer::default() }
     }
 
     #[test]
@@ -141,6 +173,19 @@ mod tests {
         assert!(Answer::merge([lacking("a"), of("b", &[])]).findings.is_empty());
         let all = Answer::merge([lacking("a"), lacking("b")]);
         assert_eq!((all.findings.len(), all.status()), (1, Status::Ok));
+    }
+
+    #[test]
+    fn a_member_that_another_reaches_needs_a_link_and_no_start() {
+        let mut missing = of("a", &[]);
+        missing.findings.push(Finding::of(Condition::MemberUnreachable).with_member("b"));
+        let next = |reached: &str| {
+            let third = Answer { reached: vec![reached.to_owned()], ..of("c", &[]) };
+            let third = Answer::decode(&third.encode()).unwrap();
+            Answer::merge([missing.clone(), third]).findings.remove(0).next
+        };
+        assert_eq!(next("b"), BROKEN_LINK_ADVICE);
+        assert_eq!(next("a"), Condition::MemberUnreachable.next_step());
     }
 
     #[test]

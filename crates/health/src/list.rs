@@ -37,24 +37,27 @@ conditions! {
             at a time. If one of these members no longer exists, run `keystead cluster remove`.";
     /// The node reaches no leader that has a quorum.
     NoQuorum: Critical, Member, "docs/recover/lost-data.md#the-majority-is-lost", "KeysteadNoLeader"
-        => "Start the missing members with their disks. If they run, compare their clocks, and \
-            look for refused connections in the log. If disks are lost, keep every data directory, \
-            and run `keystead recover`.";
+        => "Start the missing members with their disks, and unseal those that are sealed. If they \
+            run, compare their clocks, and look for refused connections in the log. If disks are \
+            lost, keep every data directory, and run `keystead recover`.";
     /// The node waits for a seal.
     Sealed: Critical, Member, "docs/recover/node-down.md#a-node-is-sealed", "KeysteadNodeSealed"
         => "Run `keystead unseal`.";
     /// The node is starting.
     Starting: Warning, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
         => "Wait, and read its log.";
+    /// The node is shutting down.
+    Stopping: Warning, Member, "docs/recover/node-down.md"
+        => "Wait until it has started again. Restart no other member meanwhile.";
     /// The node serves no requests.
     NotReady: Critical, Member, "docs/recover/node-down.md", "KeysteadNodeNotReady"
         => "Keep every data directory, and look up the reason in docs/recover/symptoms.md. \
             `keystead node status` and the page /readyz show whether it still applies.";
     /// A member does not answer, so the cluster tolerates fewer failures.
     MemberUnreachable: Warning, Member, "docs/recover/node-down.md", "KeysteadMemberUnreachable"
-        => "Run `keystead diagnose` on its machine, and start or unseal it. If it will not return, \
-            replace the machine, or run `keystead cluster remove`. Restart no other member \
-            meanwhile.";
+        => "Run `keystead diagnose` on its machine, and start or unseal it. If it serves, check \
+            the network between the members. If it will not return, replace the machine, or run \
+            `keystead cluster remove`. Restart no other member meanwhile.";
     /// No seal of the node's configuration would open it after a restart.
     SealLost: Critical, Member, "docs/recover/node-down.md#a-node-is-sealed", "KeysteadSealLost"
         => "Do not restart it. Restore its seal file, its token or its other KMS, or add a seal; \
@@ -78,6 +81,16 @@ conditions! {
     /// Changes of multi-Region keys have waited for another Region for over five minutes.
     RegionLags: Warning, Cluster, "docs/operate/regions.md", "KeysteadRegionLags"
         => "Run `keystead health` in that Region, and `keystead region status` on the leader here.";
+
+    // Whether a running node would start again.
+
+    /// The node would not start with its present configuration, or with the files that this names.
+    WouldNotStart: Critical, Member, "docs/recover/would-not-start.md#the-configuration-is-wrong"
+        => "Do not restart it. Correct the setting or the file, and run `keystead health` again.";
+    /// The files of the running node's database are damaged or missing.
+    DatabaseDamaged: Critical, Member, "docs/recover/would-not-start.md#the-database-is-damaged";
+    /// The other members reject the node's join secret, so it could not heal or join again.
+    JoinSecretDiffers: Warning, Member, "docs/recover/would-not-start.md#the-join-secret-differs";
 
     // The background tasks of a node.
 
@@ -133,8 +146,9 @@ conditions! {
             reset-time`.";
     /// The cluster clock has jumped ahead, so deletions are postponed.
     ClockLeapt: Critical, Cluster, "docs/recover/clock-jumps.md", "KeysteadClockLeapt"
-        => "If the cluster was really off for so long, run `keystead cluster confirm-time`. \
-            Otherwise correct the clocks, and run `keystead cluster reset-time`.";
+        => "Compare the cluster clock with a clock that you trust. If it is right, run `keystead \
+            cluster confirm-time`, which deletes the keys that are due. If it is wrong, correct the \
+            clocks of all members, and run `keystead cluster reset-time`.";
     /// For ten seconds, the clock of a member has been off by more than two seconds.
     ClockOffset: Warning, Cluster, "docs/recover/clock-jumps.md#one-clock-is-wrong", "KeysteadClockOffset"
         => "Repair the time synchronisation of the node that the leader's log names.";

@@ -22,8 +22,9 @@ use crate::election::election_grace::denied_pre_vote;
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
-    AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
-    MembershipStatus, NextRootKey, NotLeader, ProposeError, Unavailable,
+    AckReport, DETAILED_HEALTH_QUESTION, HEALTH_QUESTION, HistoryReport, MemberInfo,
+    MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey, NotLeader,
+    ProposeError, Unavailable,
 };
 use crate::traits::{AppendRequests, LeadershipConfirmation, NoAnswer, PeerSnapshot};
 use crate::types::{AppendResponse, Proposal, TypeConfig, Vote};
@@ -265,9 +266,11 @@ impl Inbox {
     }
 
     pub async fn call(&self, request: Bytes) -> Answer<Bytes> {
-        let is_health = request == crate::requests::HEALTH_QUESTION;
-        let service =
-            if is_health { self.0.health_service.get() } else { self.0.member_service.get() };
+        let (service, request) = match request.strip_prefix(DETAILED_HEALTH_QUESTION) {
+            Some(details) => (self.0.health_service.get(), request.slice_ref(details)),
+            None if request == HEALTH_QUESTION => (self.0.health_service.get(), Bytes::new()),
+            None => (self.0.member_service.get(), request),
+        };
         service.ok_or_else(|| NoAnswer("it is still starting".to_owned()))?(request).await
     }
 

@@ -187,3 +187,6 @@ pub struct NextRootKey {
 
 /// The call that asks a member for its health. Releases before 0.6.0 answer it with an error.
 pub(crate) const HEALTH_QUESTION: &[u8] = b"health";
+/// Begins a question about health that has details. No message of Protocol Buffers begins with a zero,
+/// so releases before 0.7.0 answer it with an error.
+pub(crate) const DETAILED_HEALTH_QUESTION: &[u8] = b"\0health";

@@ -76,6 +76,20 @@ pub enum NotReady {
     NotInitialised(Region),
 }
 
+impl NotReady {
+    fn is_usual_at_start(&self) -> bool {
+        matches!(
+            self,
+            Self::Starting
+                | Self::Sealed
+                | Self::Joining(_)
+                | Self::NotReached(_)
+                | Self::BarrierFailed(_)
+                | Self::NotInitialised(_)
+        )
+    }
+}
+
 struct ReadinessLog {
     readiness: Arc<Readiness>,
     /// `None` until the process has been ready.
@@ -179,6 +193,7 @@ impl Readiness {
     pub fn mark_started(&self, regions: Vec<Arc<ServedRegion>>) {
         // Ignore the error: a second call would pass the same Regions.
         let _ = self.regions.set(regions);
+        self.health.notes().catching_up_since = Some(Instant::now());
     }
 
     /// Marks the process as permanently not ready.
@@ -186,20 +201,27 @@ impl Readiness {
         self.draining.send_replace(true);
     }
 
+    pub(crate) fn is_draining(&self) -> bool {
+        *self.draining.borrow()
+    }
+
     /// Checks whether the process is ready, and updates the gauge `keystead_ready`.
     pub async fn check(&self) -> Result<(), NotReady> {
         let checked = self.probe().await;
         metrics::gauge!("keystead_ready").set(u8::from(checked.is_ok()));
-        self.health.notes().not_ready = checked.as_ref().err().map(|why| FailedCheck {
+        let mut notes = self.health.notes();
+        notes.catching_up_since.take_if(|_| checked.is_ok());
+        notes.not_ready = checked.as_ref().err().map(|why| FailedCheck {
             reason: why.to_string(),
             lacks_quorum: matches!(why, NotReady::NoQuorum(_)),
             is_audit_failing: matches!(why, NotReady::AuditFailed(_)),
+            is_usual_at_start: why.is_usual_at_start(),
         });
         checked
     }
 
     async fn probe(&self) -> Result<(), NotReady> {
-        if *self.draining.borrow() {
+        if self.is_draining() {
             return Err(NotReady::Draining);
         }
         // First, because a removed node has also closed its audit trail.

@@ -93,6 +93,8 @@ tasks! {
 
         /// Logs the health conditions, and updates their metrics.
         HealthWatch: Endless, periodic(QUICK);
+        /// Checks whether the node would start again.
+        RestartCheck: Endless, periodic(SLOW);
         /// Logs when the node stops being ready.
         ReadinessLog: Finite, periodic(QUICK);
         /// Refreshes the metrics that no event updates.

@@ -1,11 +1,14 @@
 //! `keystead health`: prints the conditions of the whole cluster, and exits as a monitoring plugin.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-use keystead_admin_api::client::{AdminClient, IntoMessage};
+use clap::Args;
+use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::HealthRequest;
-use keystead_health::{Answer, Finding, Severity, Status};
+use keystead_crypto::random;
+use keystead_health::{Answer, Condition, Finding, Severity, Status};
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_terminal::prompt::warn;
 
@@ -13,17 +16,40 @@ use crate::arguments::ShowNodeArguments;
 
 /// The exit status if the command itself fails.
 pub const UNKNOWN: u8 = Status::Unknown as u8;
+/// The Monitoring Plugins guidelines give a plugin ten seconds, which include its start.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(9);
+const FIRST_POLL_DELAY: Duration = Duration::from_millis(100);
+/// Each question leaves an audit record.
+const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
-pub async fn run(arguments: ShowNodeArguments) -> Result<ExitCode> {
-    let asking = async { ask(arguments.node.connect().await?).await };
+const WITHOUT_ANSWER: &str = "On a node, run `keystead diagnose`. If all machines are gone for good, \
+                              see docs/recover/lost-site.md";
+
+/// Arguments of `keystead health`.
+#[derive(Args)]
+pub struct HealthArguments {
+    #[command(flatten)]
+    show: ShowNodeArguments,
+    /// Make each member verify its database, its seal and its join secret now, and wait for that.
+    #[arg(long)]
+    check_now: bool,
+    /// Exit with 2 (critical) instead of 3 if no node answers, and wait less than ten seconds for one.
+    #[arg(long)]
+    must_answer: bool,
+}
+
+pub async fn run(arguments: HealthArguments) -> Result<ExitCode> {
     // A monitor reads only standard output, so a failure is an answer too.
-    let answer = asking.await.unwrap_or_else(|error| {
+    let answer = arguments.ask().await.unwrap_or_else(|error| {
         let reason = keystead_redact::redact_text(&format!("{error:#}"));
-        let next = "On a node, run `keystead diagnose`. If all machines are gone for good, see \
-                    docs/recover/lost-site.md";
-        Answer::missing("the cluster", format!("{reason}. {next}"))
+        let mut answer = Answer::missing("the cluster", format!("{reason}. {WITHOUT_ANSWER}"));
+        if arguments.must_answer && is_silence(&error) {
+            let next = format!("{WITHOUT_ANSWER}.");
+            answer.findings.push(Finding::new(Condition::NoAnswer, "No node answers.", next));
+        }
+        answer
     });
-    if arguments.output == OutputFormat::Json {
+    if arguments.show.output == OutputFormat::Json {
         output::print_object(true, &answer.to_json())?;
     } else {
         print("KEYSTEAD", &answer)?;
@@ -31,9 +57,64 @@ pub async fn run(arguments: ShowNodeArguments) -> Result<ExitCode> {
     Ok(ExitCode::from(answer.status() as u8))
 }
 
+impl HealthArguments {
+    async fn ask(&self) -> Result<Answer> {
+        let check_id = self.check_now.then(random::bytes).transpose()?.map(u64::from_be_bytes);
+        let first_question = async {
+            let mut client = self.show.node.connect().await?;
+            let answer = ask_once(&mut client, check_id).await?;
+            Ok((client, answer))
+        };
+        let (mut client, mut answer) = self.limit(first_question).await?;
+        let mut delay = FIRST_POLL_DELAY;
+        while !answer.checking.is_empty() {
+            tokio::time::sleep(delay).await;
+            delay = MAX_POLL_DELAY.min(delay * 2);
+            answer = self.limit(ask_once(&mut client, check_id)).await?;
+        }
+        Ok(answer)
+    }
+
+    async fn limit<T>(&self, asking: impl Future<Output = Result<T>>) -> Result<T> {
+        if !self.must_answer {
+            return asking.await;
+        }
+        tokio::time::timeout(ANSWER_TIMEOUT, asking).await.unwrap_or_else(|_| {
+            let waited = format!("{} seconds have passed", ANSWER_TIMEOUT.as_secs());
+            Err(AdminClientError::NoAnswer(waited).into())
+        })
+    }
+}
+
+/// Whether the nodes are at fault, and not this command's arguments, files or rights.
+fn is_silence(error: &anyhow::Error) -> bool {
+    use AdminClientError::{Connection, NoAnswer, NoMachine, NoNode, NotSent, Unreachable};
+    matches!(
+        error.downcast_ref(),
+        Some(
+            NoNode { .. }
+                | Connection { .. }
+                | Unreachable { .. }
+                | NoMachine(_)
+                | NotSent
+                | NoAnswer(_)
+        )
+    )
+}
+
 pub async fn ask(mut client: AdminClient) -> Result<Answer> {
-    let response = client.api().health(HealthRequest {}).await.into_message()?;
-    Answer::decode(&response.json).context("this release cannot read the node's answer")
+    ask_once(&mut client, None).await
+}
+
+async fn ask_once(client: &mut AdminClient, check_id: Option<u64>) -> Result<Answer> {
+    let response = client.api().health(HealthRequest { check_id }).await.into_message()?;
+    let answer = Answer::decode(&response.json);
+    let mut answer = answer.context("this release cannot read the node's answer")?;
+    if check_id.is_some() && !response.honours_check_id {
+        let reason = "the node that was asked runs a release before 0.7.0, so nothing was checked";
+        answer.not_asked.extend(Answer::missing("the members for a check", reason).not_asked);
+    }
+    Ok(answer)
 }
 
 /// Prints a line with the status, and then a paragraph for each finding.

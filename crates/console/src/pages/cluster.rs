@@ -192,7 +192,7 @@ async fn read(visit: &Visit<'_>) -> Result<ClusterPage> {
         .regions
         .iter()
         .find(|region| operator.region.is_empty() || region.name == operator.region);
-    let conditions = admin.api().health(proto::HealthRequest {}).await.into_message();
+    let conditions = admin.api().health(proto::HealthRequest::default()).await.into_message();
     let request = proto::MembersRequest { region: name(), with_health: false };
     let members = admin.api().members(request).await.into_message();
     let seals = admin

@@ -63,6 +63,35 @@ impl AutomaticSeals {
             .count()
     }
 
+    /// Checks that one of the seals would open one of `roots` at the next start. This asks a key
+    /// provider only if no seal file fits.
+    ///
+    /// # Errors
+    /// The text has the reason for each seal.
+    pub fn check_one_opens(&self, roots: &[WrappedRootKey]) -> Result<(), SealError> {
+        if self.count_usable_files(roots) > 0 {
+            return Ok(());
+        }
+        let mut reasons = Vec::new();
+        for path in &self.files {
+            reasons.push(match file::open(path) {
+                Ok(_) => format!("{} or its source is no seal of this cluster", path.display()),
+                Err(error) => error.to_string(),
+            });
+        }
+        for opened in self.providers().flat_map(|provider| provider.open_each(roots)) {
+            match opened {
+                Ok(seal) if roots.iter().any(|root| seal.matches(root)) => return Ok(()),
+                Ok(seal) => reasons.push(format!("the key of {} has changed", seal.id())),
+                Err(error) => reasons.push(error.to_string()),
+            }
+        }
+        if reasons.is_empty() {
+            reasons.push("the configuration names no seal of this cluster".to_owned());
+        }
+        Err(SealError::External(reasons.join("; ")))
+    }
+
     /// Returns the seals that open, and the errors of those that do not.
     pub fn open_with_errors(&self, roots: &[WrappedRootKey]) -> (Vec<Seal>, Vec<SealError>) {
         let (mut seals, mut failures) = (Vec::new(), Vec::new());

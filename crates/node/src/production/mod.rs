@@ -18,6 +18,7 @@ mod load;
 mod operator_port;
 mod process;
 mod renewals;
+mod restart_check;
 mod serve;
 mod unseal;
 
@@ -86,6 +87,6 @@ async fn run_phases(process: &Process<'_>, mut signals: ShutdownSignals) -> Resu
 /// The three phases that may wait for others, and that may find the database damaged.
 async fn start(process: &Process<'_>, ports: &mut Ports) -> Result<Loaded> {
     let joined = join(process, ports).await?;
-    let unsealed = unseal(process, ports).await?;
+    let unsealed = unseal(process, ports, joined.network.listener.as_ref()).await?;
     load(process, ports, joined, unsealed).await
 }

@@ -20,6 +20,7 @@ use super::bind::{Ports, bind_kmip};
 use super::load::Loaded;
 use super::operator_port::OperatorPort;
 use super::process::Process;
+use super::restart_check::NodeRestartCheck;
 use crate::remembered_seeds;
 use crate::serve::{RunningRegions, serve_until_stopped, shut_down};
 use crate::signals::ShutdownSignals;
@@ -54,6 +55,8 @@ pub(super) async fn serve(
     let machine = cluster::OwnMachine { settings: ports.shared_settings, region_port };
     region.own_machine.get_or_init(|| machine.clone());
     ports.readiness.mark_started(regions.to_vec());
+    let restart_check = Box::new(NodeRestartCheck::new(process, region.server.clone()));
+    jobs.push(keystead_server::health::watch_restart(&ports.readiness, restart_check));
     keystead_server::answer_health_questions(&ports.readiness);
     tracing::info!(
         region = %config.region,

@@ -8,7 +8,7 @@ use keystead_types::NodeId;
 
 use crate::membership::member::Member;
 use crate::node::Node;
-use crate::requests::HEALTH_QUESTION;
+use crate::requests::{DETAILED_HEALTH_QUESTION, HEALTH_QUESTION};
 use crate::traits::{ConnectionPurpose, MemberService, NoAnswer};
 
 impl Node {
@@ -22,13 +22,19 @@ impl Node {
         self.core.health_service.get_or_init(|| service);
     }
 
+    /// The member's service receives `details`. A release before 0.7.0 answers only if they are empty.
     pub fn ask_for_health(
         &self,
         (id, member): (NodeId, &Member),
+        details: &[u8],
         limit: Duration,
     ) -> BoxFuture<'static, Result<Bytes, NoAnswer>> {
         let peer = self.core.peers.get(id, member, ConnectionPurpose::Forwarding);
-        Box::pin(async move { peer.call(Bytes::from_static(HEALTH_QUESTION), limit).await })
+        let question = match details {
+            [] => Bytes::from_static(HEALTH_QUESTION),
+            _ => [DETAILED_HEALTH_QUESTION, details].concat().into(),
+        };
+        Box::pin(async move { peer.call(question, limit).await })
     }
 
     pub fn call_member(

@@ -34,6 +34,22 @@ pub fn identify(address: &str) -> BoxFuture<'_, Option<ShownIdentity>> {
     })
 }
 
+/// Whether `node` answers at this address, and says that it is sealed. Nothing verifies the answer.
+pub fn is_sealed_at(address: &str, node: NodeId) -> BoxFuture<'_, bool> {
+    Box::pin(async move {
+        let Ok(Some(certificate)) = timeout(TIMEOUT, fetch_certificate(address)).await else {
+            return false;
+        };
+        let expected = sealed_dns_name(node);
+        webpki::EndEntityCert::try_from(&certificate)
+            .is_ok_and(|parsed| parsed.valid_dns_names().any(|name| name == expected))
+    })
+}
+
+pub(super) fn sealed_dns_name(node: NodeId) -> String {
+    format!("{node}.sealed.{DNS_SUFFIX}")
+}
+
 /// Hangs up in the middle of the handshake. If it went on, the other node would log a refused peer.
 async fn fetch_certificate(address: &str) -> Option<CertificateDer<'static>> {
     let name = ServerName::try_from(DNS_SUFFIX).ok()?;

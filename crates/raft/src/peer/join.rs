@@ -110,6 +110,12 @@ impl JoinSecret {
     }
 }
 
+impl PartialEq for JoinSecret {
+    fn eq(&self, other: &Self) -> bool {
+        constant_time_eq(&self.bytes, &other.bytes) && self.token_header == other.token_header
+    }
+}
+
 impl std::fmt::Debug for JoinSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("JoinSecret(..)")
@@ -600,7 +606,11 @@ impl proto::join_server::Join for JoinService {
 /// Returns the TLS configuration for incoming join connections. Its certificate is self-signed, and
 /// proves nothing.
 pub(super) fn join_server_config() -> Result<Arc<ServerConfig>, JoinTlsError> {
-    let made = rcgen::generate_simple_self_signed(vec![SERVER_NAME.to_owned()])?;
+    self_signed_server_config(SERVER_NAME)
+}
+
+pub(super) fn self_signed_server_config(name: &str) -> Result<Arc<ServerConfig>, JoinTlsError> {
+    let made = rcgen::generate_simple_self_signed(vec![name.to_owned()])?;
     let key = rustls::pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     let mut config = ServerConfig::builder_with_provider(tls::provider())
         .with_protocol_versions(&[&version::TLS13])?

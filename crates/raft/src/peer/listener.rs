@@ -1,6 +1,7 @@
 //! The listener for members (mutual TLS) and for joining nodes (TLS with a separate server name).
 
 mod copies;
+mod sealed;
 mod strangers;
 
 use std::collections::HashMap;

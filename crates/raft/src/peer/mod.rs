@@ -29,7 +29,7 @@ pub use crate::membership::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use claimant::ClaimantId;
 pub use client::GrpcTransport;
 pub use confirmation_request::{ClaimAnswer, ask_for_confirmation};
-pub use identify::{ShownIdentity, identify};
+pub use identify::{ShownIdentity, identify, is_sealed_at};
 pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;
 pub use member_state::{MemberState, OutgoingState, StateCaller};

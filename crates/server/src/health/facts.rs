@@ -31,6 +31,6 @@ pub(super) fn runs_in_chart() -> bool {
 }
 
 /// Returns the line that runs `command` with access to the node's files and its socket.
-pub(super) fn privileged(command: &str) -> String {
+pub fn privileged(command: &str) -> String {
     if runs_in_chart() { command.to_owned() } else { format!("sudo {command}") }
 }

@@ -6,15 +6,19 @@ mod members;
 mod own;
 mod probes;
 mod publication;
+mod restart;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_background::{Job, every};
 
+pub use self::facts::privileged;
 pub use self::members::answer_health_questions;
-pub use self::members::{of_cluster, of_responsive_members};
+pub use self::members::{of_checked_cluster, of_cluster, of_responsive_members};
 pub use self::probes::{overdue_drill, too_few_seals};
+pub use self::restart::watch_restart;
+pub use crate::health_state::RestartCheck;
 use crate::readiness::Readiness;
 
 const INTERVAL: Duration = Duration::from_secs(5);

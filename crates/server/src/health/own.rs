@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::join;
 use keystead_background::{spawn_blocking, spawn_for_request};
 use keystead_health::{Answer, Condition, Finding, NotAsked, Place, Severity};
 use keystead_lifecycle::seals::has_manual_seal;
@@ -11,7 +12,7 @@ use keystead_region::clock;
 use tokio::time::timeout;
 
 use super::facts::{Facts, privileged};
-use super::{probes, publication};
+use super::{probes, publication, restart};
 use crate::health_state::ProbeGroup;
 use crate::readiness::Readiness;
 
@@ -74,13 +75,19 @@ pub(super) fn node(readiness: &Readiness) -> Option<&Node> {
     Some(readiness.regions()?.first()?.server.node())
 }
 
-/// Like [`look`], but first renews the check of readiness.
-pub(super) async fn check_and_look(readiness: &Arc<Readiness>) -> Answer {
+/// Like [`look`], but first renews the check of readiness and the quick restart check. With the id of an
+/// operator's request, it also starts the thorough restart check.
+pub(super) async fn check_and_look(readiness: &Arc<Readiness>, request_id: Option<u64>) -> Answer {
+    let is_checking = request_id.is_some_and(|id| restart::request_thorough_check(readiness, id));
     let checked = readiness.clone();
     // Without a quorum the check takes longer. It then goes on, for the next question.
-    let _ =
-        timeout(PATIENCE, spawn_for_request(async move { checked.check().await.is_ok() })).await;
-    look(readiness).await
+    let is_ready = spawn_for_request(async move { checked.check().await.is_ok() });
+    let _ = timeout(PATIENCE, join(is_ready, restart::run_quick_check(readiness))).await;
+    let mut answer = look(readiness).await;
+    if is_checking {
+        answer.checking.clone_from(&answer.asked);
+    }
+    answer
 }
 
 /// Returns the findings of this node, and tells them to its log and its metrics.
@@ -90,7 +97,7 @@ pub(super) async fn look(readiness: &Arc<Readiness>) -> Answer {
     }
     let in_memory = Probes::InMemory.refresh(readiness.clone());
     let on_disk = Probes::OnDisk.refresh(readiness.clone());
-    let _ = timeout(PATIENCE, futures::future::join(in_memory, on_disk)).await;
+    let _ = timeout(PATIENCE, join(in_memory, on_disk)).await;
     let (mut found, mut is_complete) = (Vec::new(), true);
     for kind in [Probes::InMemory, Probes::OnDisk] {
         let result = kind.group(readiness).result();
@@ -98,6 +105,13 @@ pub(super) async fn look(readiness: &Arc<Readiness>) -> Answer {
         is_complete &= result.findings.is_some()
             && result.running_since.is_none_or(|since| since.elapsed() < MAX_PROBE_TIME);
     }
+    for finding in restart::findings(readiness) {
+        // The restart check knows the reason for a lost seal, which the probe does not.
+        found.retain(|known| known.condition != finding.condition);
+        found.push(finding);
+    }
+    let quick_check_began = readiness.health.restart.quick.result().running_since;
+    is_complete &= quick_check_began.is_none_or(|since| since.elapsed() < MAX_PROBE_TIME);
     conclude(readiness, found, is_complete)
 }
 
@@ -110,7 +124,13 @@ fn conclude(readiness: &Readiness, mut found: Vec<Finding>, is_complete: bool) -
         member: name.clone(),
         reason: "some of its checks have not ended; a disk may hang".to_owned(),
     });
-    Answer { findings, asked: vec![name], not_asked: Vec::from_iter(unfinished) }
+    Answer {
+        findings,
+        asked: vec![name],
+        not_asked: Vec::from_iter(unfinished),
+        checking: Vec::new(),
+        reached: readiness.health.notes().reached.clone(),
+    }
 }
 
 fn not_started(readiness: &Readiness) -> Finding {

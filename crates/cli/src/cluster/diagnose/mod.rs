@@ -115,7 +115,7 @@ async fn node_report(config: Arc<Config>, file: &Path) -> Value {
         survey = value_or_error(survey_report(file).await);
     }
     json!({
-        "Situations": situation::to_json(&situations, &status, health.as_ref().ok()),
+        "Situations": situation::to_json(&situations, &status, &config.name, health.as_ref().ok()),
         "Health": value_or_error(health.map(|answer| answer.to_json())),
         "Survey": survey,
         "Warnings": config.warnings(),

@@ -31,7 +31,13 @@ pub fn needs_survey(situation: Condition) -> bool {
 }
 
 /// Describes the situations, or else says `Serving`. `status` is the output of `keystead node status`.
-pub fn to_json(situations: &[Condition], status: &Value, health: Option<&Answer>) -> Value {
+/// `name` is the node's name.
+pub fn to_json(
+    situations: &[Condition],
+    status: &Value,
+    name: &str,
+    health: Option<&Answer>,
+) -> Value {
     if situations.is_empty() {
         let (meaning, next) = match health.filter(|answer| answer.status() != Status::Ok) {
             Some(answer) => (
@@ -42,11 +48,17 @@ pub fn to_json(situations: &[Condition], status: &Value, health: Option<&Answer>
         };
         return json!([{ "Name": "Serving", "Meaning": meaning, "Next": next }]);
     }
+    let own_finding = |condition: Condition| {
+        let mut findings = health.iter().flat_map(|answer| &answer.findings);
+        findings.find(|one| one.is(condition) && one.member.as_deref() == Some(name)).cloned()
+    };
     let describe = |situation: &Condition| {
-        let found = Finding::of(*situation);
-        let found = match status["NotReady"].as_str() {
-            Some(reason) if *situation == Condition::NotReady => found.with_reason(reason),
-            _ => found,
+        let listed = Finding::of(*situation);
+        let found = match (situation, status["NotReady"].as_str()) {
+            (Condition::NotReady, Some(reason)) => listed.with_reason(reason),
+            // The node knows which of the other members are sealed.
+            (Condition::NoQuorum, _) => own_finding(*situation).unwrap_or(listed),
+            _ => listed,
         };
         json!({ "Name": found.condition, "Meaning": found.cause, "Next": found.next })
     };

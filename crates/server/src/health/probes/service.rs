@@ -11,10 +11,16 @@ use crate::health_state::FailedCheck;
 
 /// A member has then missed two questions in a row.
 const MAX_SILENCE: Duration = Duration::from_secs(9);
+/// After a start, a node may take this long to catch up with its leader.
+const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
 pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let failed = facts.readiness.health.notes().not_ready.clone();
     let mut conditions = state(facts, failed.as_ref()).conditions();
+    if let Some(planned) = planned_outage(facts, failed.as_ref()) {
+        conditions.retain(|one| !matches!(one, Condition::NotReady | Condition::NoQuorum));
+        conditions.push(planned);
+    }
     if failed.as_ref().is_some_and(|check| check.is_audit_failing) {
         conditions.retain(|one| *one != Condition::NotReady);
         conditions.push(Condition::AuditFailing);
@@ -40,6 +46,16 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         found.retain(|one| !one.is(Condition::DiskLow));
     }
     found
+}
+
+/// Returns why the node does not serve, if every restart has that reason.
+fn planned_outage(facts: &Facts<'_>, failed: Option<&FailedCheck>) -> Option<Condition> {
+    if facts.readiness.is_draining() {
+        return Some(Condition::Stopping);
+    }
+    let started = facts.readiness.health.notes().catching_up_since?;
+    let is_catching_up = failed?.is_usual_at_start && started.elapsed() < CATCH_UP_TIME;
+    is_catching_up.then_some(Condition::Starting)
 }
 
 fn state(facts: &Facts<'_>, failed: Option<&FailedCheck>) -> ServiceState {
@@ -83,9 +99,17 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
         Condition::Diverged => {
             found.with_command(Place::Member, privileged("keystead cluster repair"))
         }
-        Condition::ClockLeapt => {
-            found.with_command(Place::Operator, "keystead cluster confirm-time")
-        }
+        Condition::NoQuorum => match sealed_voters(facts).join(", ").as_str() {
+            "" => found,
+            sealed => Finding::new(
+                condition,
+                format!("{} These members are sealed: {sealed}.", condition.summary()),
+                "Run `keystead unseal` on the machine of each sealed member. Start the other \
+                 members that are down.",
+            ),
+        },
+        // Only a person knows the right time, so there is no command.
+        Condition::ClockLeapt => found.with_detail(format!("It says {}.", facts.view.clock())),
         Condition::ClockAhead => {
             found.with_command(Place::Member, privileged("keystead cluster reset-time"))
         }
@@ -93,18 +117,35 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
     }
 }
 
+fn sealed_voters(facts: &Facts<'_>) -> Vec<String> {
+    let notes = facts.readiness.health.notes();
+    let is_sealed = |id| notes.silent.get(id).is_some_and(|silence| silence.is_sealed);
+    let sealed = facts.status.members.iter().filter(|one| one.is_voter && is_sealed(&one.id));
+    sealed.map(|one| one.member.name.clone()).collect()
+}
+
 fn silent_members(facts: &Facts<'_>) -> Vec<Finding> {
-    let silent_since = facts.readiness.health.notes().silent_since.clone();
+    let (silent, own_name) = {
+        let notes = facts.readiness.health.notes();
+        (notes.silent.clone(), notes.name.clone().unwrap_or_default())
+    };
     let mut found = Vec::new();
     for other in &facts.status.members {
-        if silent_since.get(&other.id).is_some_and(|since| since.elapsed() >= MAX_SILENCE) {
-            let role = if other.is_voter { "voter" } else { "learner" };
-            let finding = Finding::of(Condition::MemberUnreachable)
-                .with_detail(format!("It is the {role} {}.", other.member))
-                .with_member(&other.member.name)
-                .with_subject(other.id.to_string());
-            found.push(finding);
-        }
+        let Some(silence) = silent.get(&other.id) else { continue };
+        let finding = if silence.is_sealed {
+            let next = "Run `keystead unseal` on its machine; `keystead health` there shows how. \
+                        Restart no other member meanwhile.";
+            let cause = "A member is sealed, so the cluster tolerates fewer failures.";
+            Finding::new(Condition::MemberUnreachable, cause, next)
+        } else if silence.since.elapsed() >= MAX_SILENCE {
+            Finding::of(Condition::MemberUnreachable)
+        } else {
+            continue;
+        };
+        let role = if other.is_voter { "voter" } else { "learner" };
+        let detail = format!("It is the {role} {}, and {own_name} misses it.", other.member);
+        let finding = finding.with_detail(detail).with_member(&other.member.name);
+        found.push(finding.with_subject(other.id.to_string()));
     }
     found
 }

@@ -1,0 +1,93 @@
+//! Compares the join secret in the node's file with those of the running members.
+//!
+//! The node greets each member as a new node would. Both sides prove the secret for that one
+//! connection, so no digest of it is sent or stored.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use keystead_config::Config;
+use keystead_health::{Condition, Finding, Severity};
+use keystead_raft::Node;
+use keystead_raft::peer::join::{JoinRequestError, JoinSecret, greet};
+use parking_lot::Mutex;
+
+use super::next_config::{NextStart, read_join_secret};
+
+/// A member logs each wrong proof, so even a result that may change is kept for this long.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) struct JoinSecretCheck {
+    at_start: Option<JoinSecret>,
+    last: Mutex<Option<Comparison>>,
+}
+
+#[derive(Clone)]
+struct Comparison {
+    secret: JoinSecret,
+    made_at: Instant,
+    accepting: usize,
+    rejecting: Vec<String>,
+}
+
+impl JoinSecretCheck {
+    pub(super) fn new(config: &Config) -> Self {
+        Self { at_start: read_join_secret(config).unwrap_or_default(), last: Mutex::new(None) }
+    }
+
+    pub(super) fn forget_result(&self) {
+        *self.last.lock() = None;
+    }
+
+    pub(super) async fn compare(&self, node: &Node, next: &NextStart) -> Option<Finding> {
+        let secret = next.join_secret.as_ref()?;
+        // Without healing, members that have joined with tokens never needed a common secret.
+        let matters = next.config.cluster.heals || self.at_start.as_ref() != Some(secret);
+        let last = self.last.lock().clone();
+        let comparison = match last.filter(|last| last.is_current(secret, matters)) {
+            Some(last) => last,
+            None => Comparison::make(node, secret).await,
+        };
+        *self.last.lock() = Some(comparison.clone());
+        let severity = if matters { Severity::Warning } else { Severity::Advice };
+        comparison.is_outvoted().then(|| comparison.describe().with_severity(severity))
+    }
+}
+
+impl Comparison {
+    async fn make(node: &Node, secret: &JoinSecret) -> Self {
+        let mut others = node.members();
+        others.retain(|member| member.id != node.id());
+        let answers = join_all(others.iter().map(|it| greet(&it.member.address, secret))).await;
+        let accepting = answers.iter().filter(|answer| answer.is_ok()).count();
+        let mut rejecting = Vec::new();
+        for (other, answer) in others.into_iter().zip(answers) {
+            if matches!(answer, Err(JoinRequestError::SecretMismatch)) {
+                rejecting.push(other.member.name);
+            }
+        }
+        Self { secret: secret.clone(), made_at: Instant::now(), accepting, rejecting }
+    }
+
+    /// Health reports a member that does not answer in another way.
+    fn is_outvoted(&self) -> bool {
+        self.rejecting.len() > self.accepting
+    }
+
+    fn is_current(&self, secret: &JoinSecret, matters: bool) -> bool {
+        let is_settled = !matters || (self.accepting > 0 && !self.is_outvoted());
+        self.secret == *secret && (is_settled || self.made_at.elapsed() < RETRY_INTERVAL)
+    }
+
+    fn describe(&self) -> Finding {
+        let cause = format!(
+            "These members have another join secret than this node's file, or none: {}. The node \
+             could not heal or join again through them.",
+            self.rejecting.join(", ")
+        );
+        let next = "Give all members the same file in cluster.join_secret. Restart those that have \
+                    started with another secret, one at a time. Then run `keystead health \
+                    --check-now`.";
+        Finding::new(Condition::JoinSecretDiffers, cause, next)
+    }
+}

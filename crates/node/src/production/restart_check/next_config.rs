@@ -1,0 +1,124 @@
+//! Reads the configuration that the next start would find, and checks that it fits this node.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use keystead_config::Config;
+use keystead_lifecycle::boot::SNAPSHOTS_DIR;
+use keystead_raft::peer::join::JoinSecret;
+use rustix::fs::{Access, access};
+
+use crate::config_files::{check_named_files, is_stream};
+use crate::setup::read_join_credential;
+
+/// What the next start would read.
+pub(super) struct NextStart {
+    pub config: Config,
+    /// `None` if the node has a join token, or nothing.
+    pub join_secret: Option<JoinSecret>,
+}
+
+impl NextStart {
+    /// This blocks.
+    ///
+    /// # Errors
+    /// The next start would fail, or would not continue this node.
+    pub(super) fn read(
+        config_file: Option<&Path>,
+        running: &Config,
+        has_other_members: bool,
+    ) -> Result<Self> {
+        let config = config_file.map_or_else(|| Ok(running.clone()), Config::load)?;
+        config.fips.check_build()?;
+        ensure!(
+            config.region == running.region,
+            "region is {}, but the data directory belongs to {}",
+            config.region,
+            running.region
+        );
+        ensure!(
+            is_same_directory(&config.data_dir, &running.data_dir),
+            "data_dir is {}, but the node's data is in {}",
+            config.data_dir.display(),
+            running.data_dir.display()
+        );
+        ensure!(
+            config.member_addr.is_some() || !has_other_members,
+            "listen.peers is missing: the other members connect to it"
+        );
+        check_addresses(&config, running)?;
+        check_directories(&config)?;
+        let tls_files = config.tls.iter().flat_map(|(certificate, key)| [certificate, key]);
+        if !tls_files.map(|path| path.as_path()).any(is_stream) {
+            check_named_files(&config)?;
+        }
+        let join_secret = read_join_secret(&config)?;
+        Ok(Self { config, join_secret })
+    }
+}
+
+pub(super) fn read_join_secret(config: &Config) -> Result<Option<JoinSecret>> {
+    let file = config.cluster.join_secret_file.as_deref().filter(|path| !is_stream(path));
+    let credential = file.map(read_join_credential).transpose()?;
+    Ok(credential.map(|given| given.secret).filter(|secret| !secret.is_token()))
+}
+
+fn is_same_directory(one: &Path, other: &Path) -> bool {
+    one == other || matches!((one.canonicalize(), other.canonicalize()), (Ok(a), Ok(b)) if a == b)
+}
+
+fn listen_addresses(config: &Config) -> Vec<SocketAddr> {
+    let mut addresses = vec![config.client_addr, config.monitoring_addr];
+    addresses.extend(config.member_addr);
+    addresses.extend(config.region_addr);
+    addresses.extend(config.admin.as_ref().map(|admin| admin.listen));
+    addresses.extend(config.kmip.as_ref().map(|kmip| kmip.listen));
+    addresses
+}
+
+/// Opens each new address for a moment.
+fn check_addresses(config: &Config, running: &Config) -> Result<()> {
+    let in_use = listen_addresses(running);
+    let wanted = listen_addresses(config);
+    for address in &wanted {
+        let uses = wanted.iter().filter(|other| *other == address).count();
+        ensure!(address.port() == 0 || uses == 1, "two listeners have the address {address}");
+        if in_use.contains(address) {
+            continue;
+        }
+        let is_own_port = in_use.iter().any(|own| own.port() == address.port());
+        match TcpListener::bind(address) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && is_own_port => {}
+            bound => drop(bound.with_context(|| format!("listen on {address}"))?),
+        }
+    }
+    Ok(())
+}
+
+fn check_directories(config: &Config) -> Result<()> {
+    for directory in [&config.data_dir, &config.data_dir.join(SNAPSHOTS_DIR)] {
+        check_writable(directory)?;
+    }
+    // A start takes the first of these directories that it can create.
+    let of_audit = config.audit.directories(&config.data_dir);
+    let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
+    checked.transpose().context("open the audit trail")?;
+    if let Some(file) = config.audit.regular_file() {
+        let folder = file.parent().filter(|_| !file.exists());
+        let folder = folder.map(|it| if it.as_os_str().is_empty() { Path::new(".") } else { it });
+        let opened = access(folder.unwrap_or(file), Access::WRITE_OK);
+        opened.with_context(|| format!("open the audit file {}", file.display()))?;
+    }
+    Ok(())
+}
+
+/// Checks that this process could create a directory, and files in it.
+fn check_writable(directory: &Path) -> Result<()> {
+    let failed = || format!("write to {}", directory.display());
+    let absolute = std::path::absolute(directory).with_context(failed)?;
+    let existing = absolute.ancestors().find(|path| path.exists()).with_context(failed)?;
+    ensure!(existing.is_dir(), "{} is not a directory", existing.display());
+    access(existing, Access::WRITE_OK | Access::EXEC_OK).with_context(failed)
+}

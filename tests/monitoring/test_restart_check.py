@@ -1,0 +1,191 @@
+"""Health knows whether each node would start again, and tells a planned stop from a fault."""
+
+import concurrent.futures
+import contextlib
+import json
+import random
+import shutil
+import socket
+import threading
+
+import pytest
+from support import health
+from support.cluster import running
+from support.node import Server, eventually, serving
+
+from monitoring import damages
+from monitoring.doubting import (
+    World,
+    checked_health,
+    command,
+    members_with_own_files,
+    recover_as_proposed,
+)
+from monitoring.test_health import load
+
+
+@pytest.fixture(scope="module")
+def members(tmp_path_factory):
+    with members_with_own_files(tmp_path_factory.mktemp("members"), heals=True) as cluster:
+        yield cluster
+
+
+def problems(answer):
+    found = [one for one in answer["Findings"] if one["Severity"] != "Advice"]
+    return {(one["Condition"], one["Member"]) for one in found}
+
+
+def flip_bit_in_write_ahead_log(node):
+    log = max(node.data.glob("db/*.log"), key=lambda path: path.stat().st_size)
+    with log.open("r+b") as file:
+        file.seek(20)
+        [byte] = file.read(1)
+        file.seek(20)
+        file.write(bytes([byte ^ 1]))
+
+
+@contextlib.contextmanager
+def unfinished_request(node):
+    """Keeps a stopping node from exiting, because it waits for the body."""
+    port = int(node.logged("serving")["clients"].rpartition(":")[2])
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        head = "POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Target: TrentService.ListKeys\r\n"
+        head += "Content-Type: application/x-amz-json-1.1\r\nContent-Length: 2\r\n\r\n{"
+        connection.sendall(head.encode())
+        yield
+
+
+def test_a_mistyped_setting_is_found_without_a_command(members):
+    asked, node, _ = members.nodes
+    health.see_none(asked)
+    node.configuration.write_text(node.configuration.read_text().replace("seeds = ", "seed = "))
+    assert problems(health.ask(asked)) == {("WouldNotStart", node.name)}
+    assert "cluster.seed" in health.see(node, "WouldNotStart", asked=asked)["Cause"]
+    node.configure()
+    health.see_end(node, "WouldNotStart", asked=asked)
+
+
+def test_the_member_with_another_join_secret_is_named(members):
+    asked, node, _ = members.nodes
+    damage = damages.other_secret(node, random.Random(0))
+    finding = health.see(node, "JoinSecretDiffers", asked=asked)
+    assert (finding["Member"], finding["Severity"]) == (node.name, "Warning")
+    assert problems(checked_health(asked)) == {("JoinSecretDiffers", node.name)}
+    damage.undo()
+    health.see_end(node, "JoinSecretDiffers", asked=asked)
+
+
+def test_two_damaged_databases_are_saved_and_heal(members):
+    asked, deleted, flipped = members.nodes
+    world = World(members, random.Random(0))
+    world.encrypt_with_new_key()
+    shutil.rmtree(deleted.data / "db")
+    flip_bit_in_write_ahead_log(flipped)
+    answer = checked_health(asked)
+    assert problems(answer) == {("DatabaseDamaged", node.name) for node in (deleted, flipped)}
+    finding = health.see(flipped, "DatabaseDamaged", asked=asked)
+    assert finding["Next"].startswith("First save the running node's state")
+    assert len(members.running) == 3
+
+    world.follow_health_until_ok()
+    assert world.counts["restarts that healed"] == 2
+    health.see_end(flipped, "DatabaseDamaged", asked=asked)
+    world.restart_all()
+    world.judge()
+
+
+def test_the_only_node_finds_its_damage_within_a_day_and_its_memory_brings_the_keys_back(tmp_path):
+    clock = tmp_path / "clock"
+    with serving(tmp_path, environment={"KEYSTEAD_TEST_CLOCK": str(clock)}) as node:
+        kms = node.client()
+        key = kms.create_key()["KeyMetadata"]["KeyId"]
+        ciphertext = kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"]
+        node.data = tmp_path / "data"
+        flip_bit_in_write_ahead_log(node)
+        assert not health.findings(node, "DatabaseDamaged")
+        clock.write_text(str(damages.DAY))
+        finding = health.see(node, "DatabaseDamaged")
+
+        health.follow(node, finding, lambda _, words: command(node, *words[2:]).check_returncode())
+        [saved] = tmp_path.glob("saved-*.backup")
+        assert f"keystead recover --from {saved.name}" in finding["Next"]
+        assert node.stop() == 0
+        done = recover_as_proposed(node, "--from", saved)
+        assert done.returncode == 0, done.stdout + done.stderr
+        assert node.start().client().decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
+
+
+def test_a_rolling_restart_under_checks_raises_nothing_critical(members):
+    health.see_none(members.nodes[0])
+    stop = threading.Event()
+
+    def watch(node):
+        seen = []
+        while not stop.is_set():
+            seen += checked_health(node)["Findings"]
+        return seen
+
+    with load(members):
+        assert checked_health(members.nodes[0])["Status"] == "OK"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watchers = [pool.submit(watch, node) for node in members.nodes]
+        try:
+            for node in members.nodes:
+                node.restart()
+        finally:
+            stop.set()
+    seen = [finding for watcher in watchers for finding in watcher.result()]
+    assert [one for one in seen if one["Severity"] == "Critical"] == []
+    health.see_none(members.nodes[0])
+
+
+def test_a_stopping_node_says_so(tmp_path):
+    with serving(tmp_path, {"": {"shutdown_grace": "60s"}}) as node:
+        with unfinished_request(node):
+            node.process.terminate()
+            assert health.see(node, "Stopping")["Severity"] == "Warning"
+            assert health.ask(node)["Status"] == "WARNING"
+        assert node.process.wait(60) == 0
+        health.see_end(node.start(), "Stopping")
+
+
+@pytest.mark.slow
+def test_a_node_without_a_quorum_names_the_sealed_members():
+    with running() as cluster:
+        first, *others = cluster.nodes
+        for node in others:
+            node.done("seal", "now")
+            eventually(lambda node=node: health.findings(node, "Sealed"), 60, node.last_words)
+            if node is others[0]:
+                assert "is sealed" in health.see(first, "MemberUnreachable")["Cause"]
+
+        def advises_unsealing():
+            situations = health.diagnosis(first)["Situations"]
+            return any("sealed: node-2, node-3" in one["Meaning"] for one in situations)
+
+        eventually(advises_unsealing, 60, lambda: str(health.diagnosis(first)["Situations"]))
+        assert "keystead unseal" in health.findings(first, "NoQuorum")[0]["Next"]
+        assert [one["Reason"] for one in health.ask(first)["NotAsked"]] == ["it is sealed"] * 2
+        for node in others:
+            node.done("unseal", "--automatic")
+        cluster.settle()
+
+
+def test_a_monitor_can_be_paged_when_no_node_answers(tmp_path):
+    node = Server(tmp_path).configure()
+    done = node.run("health", "--must-answer")
+    assert done.returncode == 2 and done.stdout.startswith("KEYSTEAD CRITICAL: NoAnswer")
+    assert node.run("health").returncode == 3
+    node.configuration.write_text("the monitor's own mistake")
+    assert node.run("health", "--must-answer").returncode == 3
+
+
+@pytest.mark.slow
+def test_a_monitor_does_not_wait_long_for_a_node_that_hangs():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        node.pause()
+        done = node.run("health", "--must-answer", "--json")
+        node.resume()
+    assert done.returncode == 2
+    assert "9 seconds have passed" in json.loads(done.stdout)["NotAsked"][0]["Reason"]
