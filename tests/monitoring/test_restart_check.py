@@ -6,6 +6,7 @@ import json
 import random
 import shutil
 import socket
+import ssl
 import threading
 
 import pytest
@@ -63,6 +64,19 @@ def test_a_mistyped_setting_is_found_without_a_command(members):
     assert "cluster.seed" in health.see(node, "WouldNotStart", asked=asked)["Cause"]
     node.configure()
     health.see_end(node, "WouldNotStart", asked=asked)
+
+
+def test_a_certificate_with_a_damaged_signature_is_found(members):
+    asked, node, _ = members.nodes
+    file = node.folder / "tls.crt"
+    undo = damages.restorer(file)
+    damaged = bytearray(ssl.PEM_cert_to_DER_cert(file.read_text()))
+    damaged[-1] ^= 1
+    file.write_text(ssl.DER_cert_to_PEM_cert(bytes(damaged)))
+    [finding] = health.findings(asked, "WouldNotStart")
+    assert (finding["Member"], finding["Subject"]) == (node.name, str(file))
+    undo()
+    assert not health.findings(asked, "WouldNotStart")
 
 
 def test_the_member_with_another_join_secret_is_named(members):

@@ -6,6 +6,7 @@ pub mod bearer_secrets;
 pub mod body;
 pub mod budget;
 pub mod cause;
+pub mod certificate_damage;
 pub mod certificate_expiry;
 pub mod certificate_facts;
 mod chain;

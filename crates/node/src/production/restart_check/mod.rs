@@ -1,6 +1,7 @@
 //! Finds out whether the running node would start again. It repeats what the phases of a start read,
 //! and changes nothing. `keystead_server::health` says when the checks run.
 
+mod certificates;
 mod database;
 mod join_secret;
 mod next_config;
@@ -17,6 +18,7 @@ use keystead_health::{Condition, Finding};
 use keystead_region::region::RegionServer;
 use keystead_server::health::RestartCheck;
 
+use self::certificates::CertificateCheck;
 use self::database::DatabaseCheck;
 use self::join_secret::JoinSecretCheck;
 use self::next_config::NextStart;
@@ -33,6 +35,7 @@ pub(super) struct NodeRestartCheck {
     /// `None` if the configuration has come through a pipe.
     config_file: Option<PathBuf>,
     server: Arc<RegionServer>,
+    certificates: CertificateCheck,
     database: DatabaseCheck,
     join_secret: JoinSecretCheck,
 }
@@ -44,6 +47,7 @@ impl NodeRestartCheck {
             running: Arc::new(config.clone()),
             config_file: (!is_stream(config_file)).then(|| config_file.to_owned()),
             server,
+            certificates: CertificateCheck::new(config),
             database: DatabaseCheck::new(config),
             join_secret: JoinSecretCheck::new(config),
         }
@@ -75,6 +79,7 @@ impl RestartCheck for NodeRestartCheck {
                 Ok(next) => {
                     let (running, next_seals) = (&self.running.seals, &next.config.seals);
                     found.extend(seals::check_files(&self.server, running, next_seals).await);
+                    found.extend(self.certificates.find_damage(&next.config).await);
                     found.extend(self.join_secret.compare(node, &next).await);
                 }
                 Err(error) => {
