@@ -25,8 +25,6 @@ from monitoring import damages
 from monitoring.damages import Damage
 
 Finding = dict[str, Any]
-# The members report a wrong clock once it has lasted for ten seconds.
-CLOCK_SECONDS = 25
 REPAIR_SECONDS = 120
 # These end by themselves, or with the finding that explains them.
 PASSING = {"Starting", "Stopping", "NotReady", "NoQuorum", "MemberUnreachable", "FrequentElections"}
@@ -101,8 +99,6 @@ class World:
     def play_round(self) -> None:
         self.encrypt_with_new_key()
         self.damage()
-        if any(damage.kind == "clock" for damage in self.damages):
-            self.wait_for_any_finding()
         had_findings = self.follow_health_until_ok()
         self.counts["rounds with findings" if had_findings else "rounds that were OK"] += 1
         self.restart_all()
@@ -131,11 +127,6 @@ class World:
 
     def health(self) -> dict[str, Any]:
         return checked_health(self.draw.choice(self.cluster.running or self.cluster.nodes))
-
-    def wait_for_any_finding(self) -> None:
-        deadline = time.monotonic() + CLOCK_SECONDS
-        while self.health()["Status"] == "OK" and time.monotonic() < deadline:
-            time.sleep(1)
 
     def follow_health_until_ok(self) -> bool:
         deadline = time.monotonic() + REPAIR_SECONDS
@@ -169,7 +160,9 @@ class World:
 
     def take_next_step(self, finding: Finding) -> None:
         condition = finding["Condition"]
-        if condition in CORRECTED_BY_HAND:
+        if finding["Subject"] == "peer":
+            self.move_member_certificate_away(self.node_of(finding))
+        elif condition in CORRECTED_BY_HAND:
             self.correct_what_is_named(finding)
         elif condition in ("ClockOffset", "ClockAhead", "CertificateExpires"):
             self.undo([damage for damage in self.damages if damage.kind == "clock"])
@@ -180,6 +173,11 @@ class World:
                 shutil.move(folder, self.cluster.folder / folder.name)
         else:
             raise AssertionError(self.describe(f"the operator does not expect {finding}"))
+
+    def move_member_certificate_away(self, node: Member) -> None:
+        """Leaves the restart to the end of the round."""
+        shutil.rmtree(node.data / "peer")
+        self.damages = [it for it in self.damages if it.node is not node or it.kind != "data file"]
 
     def correct_what_is_named(self, finding: Finding) -> None:
         own = [damage for damage in self.damages if damage.node is self.node_of(finding)]

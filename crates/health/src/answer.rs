@@ -3,11 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use keystead_types::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use crate::condition::{Scope, Severity};
 use crate::finding::Finding;
 use crate::list::Condition;
+
+/// A node refuses a request whose signature differs from its clock by more than this.
+const MAX_CLOCK_SPREAD_MS: u64 = 5 * 60 * 1000;
 
 const BROKEN_LINK_ADVICE: &str = "Check the firewall, the routes and DNS between these two machines, \
     and compare their clocks. Each member must reach every other at its cluster.advertise. Restart \
@@ -55,6 +59,9 @@ pub struct Answer {
     /// The members that have answered the last calls of those who were asked.
     #[serde(default)]
     pub reached: Vec<String>,
+    /// The wall clock of each member when it answered, in milliseconds since 1970.
+    #[serde(default)]
+    pub clocks: BTreeMap<String, u64>,
 }
 
 impl Answer {
@@ -73,6 +80,7 @@ impl Answer {
             all.not_asked.extend(answer.not_asked);
             all.checking.extend(answer.checking);
             all.reached.extend(answer.reached);
+            all.clocks.extend(answer.clocks);
             for finding in answer.findings {
                 groups.entry(finding.identity()).or_default().push(finding);
             }
@@ -84,6 +92,7 @@ impl Answer {
                 .extend(best.filter(|one| is_unanimous || one.scope() != Scope::AllMembers));
         }
         all.explain_broken_links();
+        all.compare_clocks();
         all.findings.sort_by_key(|one| (Reverse(one.severity), one.known_condition()));
         all.asked.sort();
         all
@@ -99,6 +108,23 @@ impl Answer {
                 finding.commands.clear();
             }
         }
+    }
+
+    /// The leader reports a smaller offset too, but only once that has lasted, and only of a voter.
+    fn compare_clocks(&mut self) {
+        let times = || self.clocks.values();
+        let spread = times().max().zip(times().min()).map(|(latest, earliest)| latest - earliest);
+        if spread.is_none_or(|spread| spread <= MAX_CLOCK_SPREAD_MS) {
+            return;
+        }
+        let describe = |(member, time): (&String, &u64)| format!("{member} {}", UnixMillis(*time));
+        let listed = Vec::from_iter(self.clocks.iter().map(describe)).join(", ");
+        let cause = format!(
+            "The clocks of the members differ so much that some refuse their clients: {listed}."
+        );
+        let next = "Repair the time synchronisation of the member whose clock is wrong.";
+        self.findings.retain(|finding| !finding.is(Condition::ClockOffset));
+        self.findings.push(Finding::new(Condition::ClockOffset, cause, next));
     }
 
     /// Returns the findings that are more than advice.
@@ -141,6 +167,7 @@ impl Answer {
                 json[field] = members.clone().into();
             }
         }
+        json["Clocks"] = serde_json::json!(self.clocks);
         json.to_string().into_bytes()
     }
 
@@ -186,6 +213,19 @@ mod tests {
         };
         assert_eq!(next("b"), BROKEN_LINK_ADVICE);
         assert_eq!(next("a"), Condition::MemberUnreachable.next_step());
+    }
+
+    #[test]
+    fn a_clock_that_refuses_clients_counts_at_once() {
+        let at = |member: &str, time| Answer {
+            clocks: BTreeMap::from([(member.to_owned(), time)]),
+            ..of(member, &[])
+        };
+        assert_eq!(Answer::merge([at("a", 0), at("b", 4000)]).status(), Status::Ok);
+        let late = Answer::decode(&at("b", 3_600_000).encode()).unwrap();
+        let all = Answer::merge([at("a", 0), late]);
+        assert_eq!(all.summary(), "ClockOffset");
+        assert!(all.findings[0].cause.contains("b 1970-01-01T01:00:00"), "{all:?}");
     }
 
     #[test]

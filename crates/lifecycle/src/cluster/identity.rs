@@ -103,6 +103,27 @@ impl NodeKey {
         tracing::info!(node = %self.node, folder = %folder.display(), "a certificate is in place");
         Ok(())
     }
+
+    /// Checks that [`ensure_identity`] would load or replace the stored files at the next start.
+    /// `heals` is that start's setting.
+    pub fn check_stored(
+        region: &RegionServer,
+        data_dir: &Path,
+        heals: bool,
+    ) -> Result<(), IdentityFileError> {
+        if !has_identity(data_dir) {
+            return Ok(());
+        }
+        let status = region.node().status();
+        match load_identity(status.cluster_identity, status.node_id, data_dir) {
+            Ok(_)
+            | Err(IdentityFileError::InvalidFiles { cause: IdentityError::WrongNode(_), .. }) => {
+                Ok(())
+            }
+            Err(_) if heals && has_files_of_cluster_ca(region, data_dir) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 /// Whether a data directory has a certificate. A joining node gets one before its directory is

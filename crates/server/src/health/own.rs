@@ -1,5 +1,6 @@
 //! Runs the probes of this node, and waits for none of them for long.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,8 @@ use keystead_background::{spawn_blocking, spawn_for_request};
 use keystead_health::{Answer, Condition, Finding, NotAsked, Place, Severity};
 use keystead_lifecycle::seals::has_manual_seal;
 use keystead_raft::Node;
-use keystead_region::clock;
+use keystead_raft::traits::Clock;
+use keystead_region::clock::{self, ServerClock};
 use tokio::time::timeout;
 
 use super::facts::{Facts, privileged};
@@ -126,6 +128,7 @@ fn conclude(readiness: &Readiness, mut found: Vec<Finding>, is_complete: bool) -
     });
     Answer {
         findings,
+        clocks: BTreeMap::from([(name.clone(), ServerClock.unix_millis().0)]),
         asked: vec![name],
         not_asked: Vec::from_iter(unfinished),
         checking: Vec::new(),

@@ -1,4 +1,4 @@
-//! Finds damage in the files of certificates that would not stop a start, but would stop clients.
+//! Finds damage in the certificates for clients that would load nevertheless, and in those for members.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,7 +6,9 @@ use std::sync::Arc;
 use keystead_background::spawn_blocking;
 use keystead_config::Config;
 use keystead_health::{Condition, Finding};
+use keystead_lifecycle::cluster::NodeKey;
 use keystead_net::certificate_damage::KnownCertificates;
+use keystead_region::region::RegionServer;
 use parking_lot::Mutex;
 
 use crate::config_files::is_stream;
@@ -27,6 +29,24 @@ impl CertificateCheck {
         // The supervisor notices a panic. Otherwise this fails only while the runtime shuts down.
         damaged.unwrap_or_default().into_iter().map(describe).collect()
     }
+}
+
+/// Checks the certificate and the key that the node shows to other members.
+pub(super) async fn check_member_files(
+    server: &Arc<RegionServer>,
+    config: &Config,
+) -> Option<Finding> {
+    // A node without these ports reads no such files.
+    config.member_addr.or(config.region_addr)?;
+    let server = server.clone();
+    let data_dir = config.data_dir.clone();
+    let heals = config.cluster.heals;
+    let checking = spawn_blocking(move || NodeKey::check_stored(&server, &data_dir, heals));
+    let error = checking.await.ok()?.err()?;
+    let cause = format!("The node could not load its certificate for the other members: {error}.");
+    let next = "If your own CA has issued the files in the folder `peer`, put them back. Otherwise \
+                move that folder out of the data directory, and restart only this node.";
+    Some(Finding::new(Condition::WouldNotStart, cause, next).with_subject("peer"))
 }
 
 fn certificate_files(config: &Config) -> Vec<PathBuf> {

@@ -80,6 +80,8 @@ impl RestartCheck for NodeRestartCheck {
                     let (running, next_seals) = (&self.running.seals, &next.config.seals);
                     found.extend(seals::check_files(&self.server, running, next_seals).await);
                     found.extend(self.certificates.find_damage(&next.config).await);
+                    found
+                        .extend(certificates::check_member_files(&self.server, &next.config).await);
                     found.extend(self.join_secret.compare(node, &next).await);
                 }
                 Err(error) => {
