@@ -8,7 +8,7 @@ use futures::future;
 use keystead_types::NodeId;
 use tokio::time::timeout_at;
 
-use crate::history::history_comparison::is_at_least;
+use crate::history::evidence::is_at_least;
 use crate::node_core::Core;
 use crate::types::AppendRequest;
 

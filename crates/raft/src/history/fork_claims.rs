@@ -7,39 +7,47 @@
 use std::collections::BTreeSet;
 
 use keystead_types::NodeId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// In the first rounds after a start, a member that runs may not have answered yet.
 const MIN_ROUNDS: u32 = 3;
 
 #[derive(Debug, Default)]
-pub(crate) struct ForkClaims(Mutex<State>);
+pub(crate) struct ForkClaims(Mutex<ClaimRecord>);
 
-#[derive(Debug, Default)]
-struct State {
+/// What a node remembers of its rounds of calls, and of the callers in between.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct ClaimRecord {
     /// The last caller that knew of a fork, in this round.
     claimant: Option<NodeId>,
     have_answered: BTreeSet<NodeId>,
+    /// The number of rounds, up to `MIN_ROUNDS`.
     rounds: u32,
 }
 
 impl ForkClaims {
     pub(crate) fn note(&self, claimant: NodeId) {
-        self.lock().claimant = Some(claimant);
+        self.0.lock().note(claimant);
+    }
+
+    pub(crate) fn end_round(&self, answering: &[NodeId], silent: &[NodeId]) -> Option<NodeId> {
+        self.0.lock().end_round(answering, silent)
+    }
+}
+
+impl ClaimRecord {
+    /// Notes a caller that says that the history has forked.
+    pub fn note(&mut self, claimant: NodeId) {
+        self.claimant = Some(claimant);
     }
 
     /// Ends a round of calls to the members. Returns a caller whom this node must believe.
-    pub(crate) fn end_round(&self, answering: &[NodeId], silent: &[NodeId]) -> Option<NodeId> {
-        let mut state = self.lock();
-        state.have_answered.extend(answering);
-        state.rounds = state.rounds.saturating_add(1);
-        let claimant = state.claimant.take().filter(|_| state.rounds >= MIN_ROUNDS)?;
-        let is_unheard = |id: &NodeId| !state.have_answered.contains(id);
+    pub fn end_round(&mut self, answering: &[NodeId], silent: &[NodeId]) -> Option<NodeId> {
+        self.have_answered.extend(answering);
+        self.rounds = MIN_ROUNDS.min(self.rounds + 1);
+        let claimant = self.claimant.take().filter(|_| self.rounds == MIN_ROUNDS)?;
+        let is_unheard = |id: &NodeId| !self.have_answered.contains(id);
         (is_unheard(&claimant) && silent.iter().any(is_unheard)).then_some(claimant)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
     }
 }
 

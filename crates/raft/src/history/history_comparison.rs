@@ -18,6 +18,7 @@ use openraft::ServerState;
 use tokio::time::{sleep, timeout};
 
 use crate::history::disk_verdict::DiskVerdict;
+use crate::history::evidence::{is_at_least, leads_without_acknowledged, leads_without_applied};
 use crate::history::fork::Fork;
 use crate::history::landmark::Landmark;
 use crate::history::service_record::START_PERIOD;
@@ -110,8 +111,7 @@ impl Core {
         let acknowledged = self.acked_indexes.index_of(id);
         let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
         let report = self.compare_through(id, &*peer).await?;
-        // A member that leads has passed its own check, although it lacks what it acknowledged.
-        if report.leadership.is_some_and(|(_, last_index)| last_index < acknowledged) {
+        if leads_without_acknowledged(report.leadership, acknowledged) {
             self.leave_consensus(Fork::shown_by(self.member_names([id].into_iter()))).await;
         }
         Some(report)
@@ -123,10 +123,6 @@ impl Core {
         let asked_at = self.clock.monotonic();
         let report = peer.history(self.has_forked(), self.call_timeout).await.ok()?;
         self.latencies.record_call(id, self.clock.monotonic().saturating_duration_since(asked_at));
-        let leads_without_entry =
-            report.leadership.zip(applied).is_some_and(|(leader, applied)| {
-                is_at_least(&leader.0, vote) && leader.1 < applied.log_id.index
-            });
         if let ServiceReport::ServingFor(duration) = report.service {
             self.service_record().note_service_of_member(duration, self.clock.boottime());
         }
@@ -135,7 +131,7 @@ impl Core {
         }
         let knows_other_history = report.has_forked && report.archive_fork.is_none();
         if knows_other_history
-            || leads_without_entry
+            || leads_without_applied(report.leadership, applied, vote)
             || self.contradicts(&report.landmarks).await
             || self.leads_without(report.landmarks.last()).await
         {
@@ -245,9 +241,4 @@ impl Core {
             tracing::warn!(%error, "cannot keep a backup of this node's state");
         }
     }
-}
-
-/// Whether `leader` is the leader of `own`, or a later one.
-pub(crate) fn is_at_least(leader: &Vote, own: Option<Vote>) -> bool {
-    own.is_none_or(|own| leader.leader_id >= own.leader_id)
 }

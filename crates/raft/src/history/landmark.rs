@@ -46,7 +46,7 @@ impl Landmark {
     }
 
     /// Whether no log can have both entries. Along a log, the leaders only grow.
-    pub(crate) fn contradicts(&self, other: &Self) -> bool {
+    pub fn contradicts(&self, other: &Self) -> bool {
         let leaders = self.log_id.leader_id.cmp(&other.log_id.leader_id);
         match self.log_id.index.cmp(&other.log_id.index) {
             Ordering::Equal => {

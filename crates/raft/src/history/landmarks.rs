@@ -29,8 +29,9 @@ const MAX_SHOWN: usize = 16;
 #[derive(Debug)]
 pub(crate) struct History(Mutex<Landmarks>);
 
+/// The landmarks of one committed log.
 #[derive(Debug, Default)]
-struct Landmarks {
+pub struct Landmarks {
     /// The stored ones, by index.
     kept: Vec<Landmark>,
     /// The last applied entry.
@@ -64,24 +65,42 @@ impl History {
         self.lock().last
     }
 
-    /// Returns the latest landmarks, and then the last applied entry.
     pub(crate) fn latest(&self) -> Vec<Landmark> {
-        let Landmarks { kept, last } = &*self.lock();
+        self.lock().latest()
+    }
+
+    pub(crate) fn includes(&self, entry: LogId) -> bool {
+        self.lock().includes(entry)
+    }
+
+    pub(crate) fn contradicts(&self, entries: impl IntoIterator<Item = Landmark>) -> bool {
+        self.lock().contradicts(entries)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Landmarks> {
+        self.0.lock()
+    }
+}
+
+impl Landmarks {
+    /// Returns the latest landmarks, and then the last applied entry.
+    pub fn latest(&self) -> Vec<Landmark> {
+        let Self { kept, last } = self;
         kept[kept.len().saturating_sub(MAX_SHOWN)..].iter().chain(last).copied().collect()
     }
 
     /// Whether a landmark shows that this node has the entry. A snapshot leaves a gap in the
     /// landmarks, so an entry that contradicts none of them may still be missing.
-    pub(crate) fn includes(&self, entry: LogId) -> bool {
-        let Landmarks { kept, last } = &*self.lock();
+    pub fn includes(&self, entry: LogId) -> bool {
+        let Self { kept, last } = self;
         kept.iter()
             .chain(last)
             .any(|own| own.log_id.leader_id == entry.leader_id && own.log_id.index >= entry.index)
     }
 
     /// Whether one of these entries cannot be in a log with the entries that this node has applied.
-    pub(crate) fn contradicts(&self, entries: impl IntoIterator<Item = Landmark>) -> bool {
-        let Landmarks { kept, last } = &*self.lock();
+    pub fn contradicts(&self, entries: impl IntoIterator<Item = Landmark>) -> bool {
+        let Self { kept, last } = self;
         entries.into_iter().any(|entry| {
             // If any landmark contradicts the entry, one of its neighbours does.
             let at = kept.partition_point(|one| one.log_id.index < entry.log_id.index);
@@ -90,13 +109,8 @@ impl History {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Landmarks> {
-        self.0.lock()
-    }
-}
-
-impl Landmarks {
-    fn push(&mut self, entry: Landmark) {
+    /// Notes the next applied entry.
+    pub fn push(&mut self, entry: Landmark) {
         if self.last.is_some_and(|last| entry.log_id.index <= last.log_id.index) {
             return;
         }

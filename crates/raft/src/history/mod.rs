@@ -3,6 +3,7 @@
 pub(crate) mod committed_log;
 pub(crate) mod disk_verdict;
 pub(crate) mod divergence;
+pub(crate) mod evidence;
 pub(crate) mod fork;
 pub(crate) mod fork_claims;
 pub(crate) mod history_comparison;

@@ -22,7 +22,7 @@
 //! A node also detects by itself that its disk lost the last entries while the process was down
 //! (`crate::log::ack_watermark`). That local check may miss the loss after a power failure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -33,6 +33,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::sleep;
 
 use crate::history::disk_verdict::{DiskVerdict, RolledBack};
+use crate::history::evidence::{Clearance, acknowledged_index, find_rollback};
 use crate::membership::member::Member;
 use crate::node::Node;
 use crate::node_core::Core;
@@ -91,7 +92,7 @@ impl Core {
         let metrics = watch.borrow_watched();
         let progress = metrics.replication.as_ref().and_then(|all| all.get(&id.0)?.as_ref());
         let flushed = progress.map_or(0, |log_id| log_id.index);
-        flushed.min(self.view_publisher.applied_index().unwrap_or_default())
+        acknowledged_index(flushed, self.view_publisher.applied_index().unwrap_or_default())
     }
 
     /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
@@ -152,11 +153,9 @@ impl Core {
 
     /// Stops this node for good if its log and its state both end before the index `acknowledged`.
     fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
-        let verdict = RolledBack { acknowledged, present: self.last_index() };
         // A node that knows of a fork keeps running, so that other members can learn of it.
-        if acknowledged <= verdict.present || self.has_forked() {
-            return Ok(());
-        }
+        let verdict = find_rollback(acknowledged, self.last_index()).filter(|_| !self.has_forked());
+        let Some(verdict) = verdict else { return Ok(()) };
         if let Err(error) = DiskVerdict::RolledBack(verdict).write(&*self.store) {
             tracing::error!(%error, "cannot record the rollback: do not start this node again");
         }
@@ -244,15 +243,10 @@ impl Core {
         if let Some(newest) = newest.filter(|newest| newest.log_id() > membership.log_id()) {
             membership.clone_from(newest);
         }
-        let confirms = |id: &u64| *id == self.node_id.0 || reports.contains_key(id);
-        let is_majority =
-            |set: &BTreeSet<u64>| 2 * set.iter().filter(|id| confirms(id)).count() > set.len();
-        if !membership.get_joint_config().iter().all(is_majority) {
+        let Some(clearance) = Clearance::by(&reports, self.node_id, membership) else {
             return Err(NoAnswer("too few members have answered".to_owned()));
-        }
-        let longest = reports.values().filter_map(|known| known.last_log_id).max();
-        let term = reports.values().map(|known| known.term).max().unwrap_or_default();
-        self.start_participating(term, longest).await
+        };
+        self.start_participating(clearance.term, clearance.longest_log).await
     }
 
     /// Asks the members for their histories, and for what this node has acknowledged.

@@ -77,7 +77,7 @@ impl AckTable {
 /// Keeps a starting node out of consensus until its disk is known not to be rolled back, and any node
 /// once it knows of a fork.
 #[derive(Debug, Default)]
-pub(crate) struct RollbackGuard {
+pub struct RollbackGuard {
     is_verified: AtomicBool,
     /// Whether this node has asked the members for their histories since its start.
     has_compared: AtomicBool,
@@ -124,7 +124,7 @@ impl RollbackGuard {
     }
 
     /// Whether the node may have voted in the term of `vote` before it started.
-    pub(crate) fn may_have_voted(&self, vote: &Vote) -> bool {
+    pub fn may_have_voted(&self, vote: &Vote) -> bool {
         vote.leader_id.term <= self.highest_term_at_check.load(Ordering::Acquire)
     }
 
@@ -134,7 +134,7 @@ impl RollbackGuard {
         longest_log.is_some_and(|(longest_log, until)| now < until && last < Some(longest_log))
     }
 
-    pub(crate) fn mark_verified(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
+    pub fn mark_verified(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
         self.highest_term_at_check.store(term, Ordering::Release);
         *self.longest_log.lock() = longest_log;
         self.is_verified.store(true, Ordering::Release);

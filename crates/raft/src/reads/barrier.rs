@@ -66,8 +66,7 @@ impl Core {
     ) -> Option<u64> {
         self.read_index_rounds.confirmation_age(&*self.clock).filter(|age| *age < MAX_ROUND_AGE)?;
         let own = self.leadership().await.ok()?;
-        let is_confirmed = own.vote == vote && own.is_majority(&[self.node_id.0, follower.0]);
-        is_confirmed.then_some(own.commit_index)
+        own.is_confirmed_by(follower, vote).then_some(own.commit_index)
     }
 
     /// Returns the state of this node if it takes itself for the leader, and knows the commit index.
@@ -84,12 +83,9 @@ impl Core {
             (*state.vote_ref(), state.cluster_committed().copied(), last, membership)
         });
         let (vote, committed, last, membership) = taken.await.map_err(|_| Unavailable::Stopped)?;
-        let leads = vote.committed && vote.leader_id.node_id == self.node_id.0;
-        // A leader knows the commit index only once an entry of its own term is committed.
-        let own = committed.filter(|id| leads && id.leader_id == vote.leader_id);
-        let commit_index = own.ok_or(Unavailable::NoLeader)?.index;
-        let leadership = Leadership { vote, commit_index, membership };
-        if committed == last {
+        let leadership = Leadership::of(self.node_id, vote, committed, membership);
+        let leadership = leadership.ok_or(Unavailable::NoLeader)?;
+        if leadership.is_settled(last) {
             self.settled_leadership.set(log_version, leadership.clone());
         }
         Ok(leadership)

@@ -2,22 +2,46 @@
 
 use std::sync::Arc;
 
+use keystead_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::types::{StoredMembership, Vote};
+use crate::types::{LogId, StoredMembership, Vote};
 
 /// A consistent copy of a leader's Raft state.
 #[derive(Clone)]
-pub(crate) struct Leadership {
+pub struct Leadership {
     pub(crate) vote: Vote,
-    pub(crate) commit_index: u64,
+    pub commit_index: u64,
     pub(crate) membership: Arc<StoredMembership>,
 }
 
 impl Leadership {
+    /// Returns `None` unless `node` leads by its `vote`, and knows the commit index. A leader knows it
+    /// only once an entry of its own term is committed.
+    pub fn of(
+        node: NodeId,
+        vote: Vote,
+        committed: Option<LogId>,
+        membership: Arc<StoredMembership>,
+    ) -> Option<Self> {
+        let leads = vote.committed && vote.leader_id.node_id == node.0;
+        let own = committed.filter(|id| leads && id.leader_id == vote.leader_id)?;
+        Some(Self { vote, commit_index: own.index, membership })
+    }
+
+    /// Returns whether the whole log, which ends at `last`, is committed.
+    pub fn is_settled(&self, last: Option<LogId>) -> bool {
+        last.is_some_and(|last| last.index == self.commit_index)
+    }
+
+    /// Returns whether one `follower` that has this `vote` is all the confirmation that the leader needs.
+    pub fn is_confirmed_by(&self, follower: NodeId, vote: Vote) -> bool {
+        self.vote == vote && self.is_majority(&[self.vote.leader_id.node_id, follower.0])
+    }
+
     /// Returns whether these nodes are a majority of the voters. A joint membership needs a majority
     /// of each voter set.
-    pub(crate) fn is_majority(&self, nodes: &[u64]) -> bool {
+    pub fn is_majority(&self, nodes: &[u64]) -> bool {
         self.membership
             .membership()
             .get_joint_config()
