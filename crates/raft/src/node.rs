@@ -284,8 +284,8 @@ impl Node {
         if let Some(reason) = self.core.out_of_service() {
             return Err(reason);
         }
-        if self.core.leads_as_sole_voter() {
-            return Ok(self.view());
+        if let Some(view) = self.core.view_of_sole_member() {
+            return Ok(view);
         }
         self.core.view_rounds.wait_for_round(deadline).await
     }

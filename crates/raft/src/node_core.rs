@@ -38,6 +38,7 @@ use crate::proposal_queue::ProposalQueue;
 use crate::reads::leadership::SettledLeadership;
 use crate::reads::read_holds::ReadHolds;
 use crate::reads::rounds::RoundQueue;
+use crate::reads::sole_member::{has_applied, is_sole_member};
 use crate::requests::Unavailable;
 use crate::time::TimeProposer;
 use crate::traits::{Clock, DivergedStateStore, Entropy, MemberService, Store};
@@ -162,13 +163,27 @@ impl Core {
         heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= duration))
     }
 
-    /// Whether this node is the leader and the only voter. If so, it has applied everything that
-    /// was acknowledged, and a read needs no round trip to confirm the leadership. The reasons:
+    /// Returns the current View if a read needs no round, because this node leads and has no other
+    /// member. It has then applied everything that was acknowledged or read. The reasons:
     ///
     /// - `Node::start` has applied everything that was acknowledged before the restart.
-    /// - This node becomes the only voter only after it has applied all earlier entries.
-    /// - Another voter can lead only after this node has committed a joint membership. This node
-    ///   sees that membership before the commit, and then returns false here.
+    /// - Another node can lead or apply entries only after this node has committed a membership with it.
+    ///   This node sees that membership before the commit, and then returns `None` here.
+    pub(crate) fn view_of_sole_member(&self) -> Option<Arc<View>> {
+        if self.is_stopping() || self.health.failure().is_some() {
+            return None;
+        }
+        let server_metrics = self.server_metrics.borrow_watched();
+        let membership = &server_metrics.membership_config;
+        if server_metrics.state != ServerState::Leader || !is_sole_member(self.node_id, membership)
+        {
+            return None;
+        }
+        Some(self.view_publisher.view())
+            .filter(|view| has_applied(membership, view.applied_index()))
+    }
+
+    /// Whether this node is the leader and the only voter.
     pub(crate) fn leads_as_sole_voter(&self) -> bool {
         if self.is_stopping() || self.health.failure().is_some() {
             return false;
@@ -187,8 +202,8 @@ impl Core {
         if self.rollback_guard.fork().is_some() {
             return Err(Unavailable::Forked);
         }
-        match self.leads_as_sole_voter().then(|| self.view_publisher.applied_index()).flatten() {
-            Some(applied) => Ok(applied),
+        match self.view_of_sole_member() {
+            Some(view) => Ok(view.applied_index()),
             None => self.read_index_rounds.wait_for_round(deadline).await,
         }
     }

@@ -5,3 +5,4 @@ pub(crate) mod leadership;
 pub(crate) mod read_holds;
 pub(crate) mod round_pacing;
 pub(crate) mod rounds;
+pub(crate) mod sole_member;
