@@ -16,6 +16,8 @@ mod background;
 mod blocking;
 mod codec;
 mod commit_index_guard;
+#[cfg(feature = "testkit")]
+pub mod decisions;
 mod disk;
 mod election;
 mod erase;
