@@ -24,6 +24,7 @@ EXPECTED_WITH_COMMANDS = {
     "KmipCertificateExpires",
     "OperatorCertificateExpires",
     "OperatorRenewalPaused",
+    "RemovedDiskHasKeys",
 }
 
 
@@ -98,6 +99,8 @@ class Operator:
             self.run_commands(finding)
             self.hand_out(finding)
             return True
+        if condition == "DataSetAside" and "Move the folder to other storage" in finding["Next"]:
+            return self.move_away(finding["Member"], finding["Subject"])
         if condition == "MemberUnreachable":
             return self.bring_back(finding["Member"])
         if condition == "AuditGap":
@@ -125,9 +128,9 @@ class Operator:
     def run_commands(self, finding: Finding) -> None:
         for command in finding["Commands"]:
             if command["On"] != "EachMember":
-                self.enter(
-                    command["Run"], finding["Member"] if command["On"] == "Member" else LAPTOP
-                )
+                # Any member will do for a finding about the whole cluster.
+                member = finding["Member"] or HOSTS[0]
+                self.enter(command["Run"], member if command["On"] == "Member" else LAPTOP)
                 continue
             for host in HOSTS:
                 self.enter(command["Run"], host)
@@ -182,6 +185,13 @@ class Operator:
         if not any(line.startswith(gap) and "acknowledged by" not in line for line in listed):
             return False
         self.enter(f"keystead audit acknowledge {gap} --reason 'The disk is lost'")
+        return True
+
+    def move_away(self, host: str, folder: str) -> bool:
+        """The finding ends some seconds late, and a power cut may bring the folder back."""
+        if self.site.attempt(host, f"test -e {folder}").returncode != 0:
+            return False
+        self.enter(f"sudo mv --backup=numbered {folder} /srv", host)
         return True
 
     def make_room(self, host: str) -> bool:
