@@ -31,7 +31,7 @@ pub struct Enrolment {
 
 impl Enrolment {
     pub fn new(is_learner: bool, former_ids: FormerIds) -> Self {
-        Self { place: OwnPlace { is_learner, former_ids }, ..Self::default() }
+        Self { place: OwnPlace::new(is_learner, former_ids), ..Self::default() }
     }
 
     /// Returns whether the node has reached its intended role, voter or learner. Until then it

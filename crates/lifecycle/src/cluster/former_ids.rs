@@ -17,7 +17,7 @@ const FILE_NAME: &str = "former-ids";
 pub enum IdEnd {
     /// The directory has lost its database, or has set it aside.
     Replaced,
-    /// It has healed away from the member's recorded address, so it may be a copy.
+    /// It has healed away from the member's recorded address, and has not got its place yet. It may be a copy.
     Moved,
     /// The members have shown that the directory is a copy.
     Clone,
@@ -59,12 +59,31 @@ impl FormerIds {
         self.ends.get(&id).copied()
     }
 
+    pub(super) fn has_moved(&self) -> bool {
+        self.ends.values().any(|end| *end == IdEnd::Moved)
+    }
+
+    /// Notes that the directory has its place, and so is no longer suspected of being a copy.
+    pub(super) fn end_moves(&mut self) -> io::Result<()> {
+        if !self.has_moved() {
+            return Ok(());
+        }
+        for end in self.ends.values_mut().filter(|end| **end == IdEnd::Moved) {
+            *end = IdEnd::Replaced;
+        }
+        self.save()
+    }
+
     /// Notes durably how an id has ended. If the write fails, only this value knows it.
     pub fn note(&mut self, id: NodeId, end: IdEnd) -> io::Result<()> {
         if self.end_of(id) >= Some(end) {
             return Ok(());
         }
         self.ends.insert(id, end);
+        self.save()
+    }
+
+    fn save(&self) -> io::Result<()> {
         let Some(path) = &self.path else { return Ok(()) };
         let lines: Vec<String> =
             self.ends.iter().map(|(id, end)| format!("{id} {}\n", end.word())).collect();

@@ -1,7 +1,9 @@
 //! Brings a node to its role in the cluster. A node with former ids also takes their place.
 
+use std::io;
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwap;
 use futures::future::join_all;
 use keystead_background::idle;
 use keystead_raft::peer::resolve_addresses;
@@ -17,6 +19,7 @@ use super::former_ids::{FormerIds, IdEnd};
 
 /// How often a membership request is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 /// For this long it is normal that a node is no full member.
 const NORMAL_WAIT: Duration = Duration::from_secs(15);
 /// How long a new id tries to take over the records of a former one. A cluster that is short of space
@@ -27,11 +30,15 @@ const HANDOVER_PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct OwnPlace {
     /// The setting `cluster.learner`.
-    pub(super) is_learner: bool,
-    pub(super) former_ids: FormerIds,
+    is_learner: bool,
+    former_ids: ArcSwap<FormerIds>,
 }
 
 impl OwnPlace {
+    pub(super) fn new(is_learner: bool, former_ids: FormerIds) -> Self {
+        Self { is_learner, former_ids: ArcSwap::from_pointee(former_ids) }
+    }
+
     pub(super) fn is_reached(&self, node: &Node) -> bool {
         match node.membership_status() {
             MembershipStatus::Voter => true,
@@ -42,36 +49,20 @@ impl OwnPlace {
 
     /// Returns when the node has its place, or was removed.
     pub(super) async fn take(&self, region: &RegionServer, seeds: &[String]) {
-        let node = region.node();
         let started = Instant::now();
         let mut last_logged = String::new();
         let mut handover_began = None;
-        let mut former_ids = self.former_ids.clone();
         loop {
             let seeds = resolve_addresses(seeds).await;
-            if node.was_removed(&seeds).await {
+            if region.node().was_removed(&seeds).await {
                 return;
             }
-            let (mut step, has_predecessors) = self.next_step(node).await;
-            let ends_predecessor =
-                has_predecessors && matches!(step, EnrolStep::AskForVote | EnrolStep::Remove(_));
-            if ends_predecessor
-                && handover_began.get_or_insert_with(Instant::now).elapsed() < HANDOVER_PATIENCE
-                && !has_taken_over_records(region).await
-            {
-                step = EnrolStep::Wait;
-            }
-            if let EnrolStep::LeaveAsCloneOf(original) = step {
-                note_clone(&mut former_ids, node.id(), original);
-            }
-            let result = if former_ids.end_of(node.id()) == Some(IdEnd::Clone) {
-                remove(node, node.id()).await
-            } else {
-                take_step(node, step, &seeds).await
-            };
-            match result {
-                Ok(Some(role)) if !has_predecessors => return log_role(role),
-                Ok(_) => {}
+            match self.advance(region, &seeds, &mut handover_began).await {
+                Ok(Some(role)) => {
+                    self.change_former_ids(FormerIds::end_moves);
+                    return log_role(role);
+                }
+                Ok(None) => {}
                 Err(error) if started.elapsed() < NORMAL_WAIT => {
                     tracing::debug!(%error, "waiting to become a full member");
                 }
@@ -88,6 +79,42 @@ impl OwnPlace {
         }
     }
 
+    /// Takes one step. Returns the node's role when no step is left.
+    async fn advance(
+        &self,
+        region: &RegionServer,
+        seeds: &[String],
+        handover_began: &mut Option<Instant>,
+    ) -> Result<Option<MembershipStatus>, MembershipChangeError> {
+        let node = region.node();
+        // The leader may have granted a vote that this node has not seen yet.
+        let is_current = !self.former_ids.load().has_moved()
+            || node.strict_barrier((Instant::now() + BARRIER_TIMEOUT).into()).await.is_ok();
+        let (mut step, has_predecessors) = self.next_step(node).await;
+        if !is_current {
+            step = EnrolStep::Wait;
+        }
+        let is_clone = self.former_ids.load().end_of(node.id()) == Some(IdEnd::Clone);
+        if is_clone && node.membership_status() != MembershipStatus::Voter {
+            return if is_current { remove(node, node.id()).await } else { Ok(None) };
+        }
+        if let EnrolStep::LeaveAsCloneOf(original) = step {
+            tracing::error!(%original, "this node is a clone of a member that runs, so it leaves the cluster");
+            self.change_former_ids(|ids| ids.note(node.id(), IdEnd::Clone));
+            return Ok(None);
+        }
+        let ends_predecessor =
+            has_predecessors && matches!(step, EnrolStep::AskForVote | EnrolStep::Remove(_));
+        if ends_predecessor
+            && handover_began.get_or_insert_with(Instant::now).elapsed() < HANDOVER_PATIENCE
+            && !has_taken_over_records(region).await
+        {
+            step = EnrolStep::Wait;
+        }
+        // The next step checks that the predecessors have really left.
+        Ok(take_step(node, step, seeds).await?.filter(|_| !has_predecessors))
+    }
+
     /// Also returns whether a former id is still a member.
     async fn next_step(&self, node: &Node) -> (EnrolStep, bool) {
         // The role is read first, so that the members are at least as new.
@@ -102,21 +129,22 @@ impl OwnPlace {
             }
         });
         let predecessors = join_all(asked).await;
-        let has_moved =
-            |former: &Predecessor| self.former_ids.end_of(former.id) == Some(IdEnd::Moved);
+        let former_ids = self.former_ids.load();
         let step = next_enrol_step(EnrolFacts {
             role,
             is_configured_as_learner: self.is_learner,
-            has_former_ids: !self.former_ids.is_empty(),
-            has_healed_elsewhere: predecessors.iter().any(has_moved),
+            has_former_ids: !former_ids.is_empty(),
+            has_healed_elsewhere: former_ids.has_moved(),
             predecessors: &predecessors,
         });
         (step, !predecessors.is_empty())
     }
 
-    /// Returns the former ids that are still members under this node's name.
+    /// Returns the former ids that are still members under this node's name. If this node may be a
+    /// copy, every member of that name counts, because the original may have healed too.
     fn former_members(&self, node: &Node) -> Vec<MemberStatus> {
-        if self.former_ids.is_empty() {
+        let former_ids = self.former_ids.load();
+        if former_ids.is_empty() {
             return Vec::new();
         }
         let mut members = node.members();
@@ -124,10 +152,18 @@ impl OwnPlace {
         let name = own.map(|own| own.member.name.clone());
         members.retain(|other| {
             other.id != node.id()
-                && self.former_ids.end_of(other.id).is_some()
+                && (former_ids.has_moved() || former_ids.end_of(other.id).is_some())
                 && Some(&other.member.name) == name.as_ref()
         });
         members
+    }
+
+    fn change_former_ids(&self, change: impl FnOnce(&mut FormerIds) -> io::Result<()>) {
+        let mut former_ids = FormerIds::clone(&self.former_ids.load());
+        if let Err(error) = change(&mut former_ids) {
+            tracing::warn!(%error, "cannot save the former ids of this node");
+        }
+        self.former_ids.store(former_ids.into());
     }
 }
 
@@ -164,13 +200,6 @@ async fn has_taken_over_records(region: &RegionServer) -> bool {
     let is_recorded = view.cluster_version() < SETUP_VERSION
         || view.setup().is_some_and(|setup| setup.machine(region.node().id()).is_some());
     region.announce_strict_setting().await.is_ok() && is_recorded
-}
-
-fn note_clone(former_ids: &mut FormerIds, own: NodeId, original: NodeId) {
-    if former_ids.end_of(own).is_none() {
-        let error = former_ids.note(own, IdEnd::Clone).err().map(tracing::field::display);
-        tracing::error!(%original, error, "this node is a clone of a member that runs, so it leaves the cluster");
-    }
 }
 
 fn log_role(role: MembershipStatus) {
