@@ -10,6 +10,7 @@ use keystead_api::Error;
 use keystead_audit::{AuditTrail, NotRecorded};
 use keystead_background::{Next, Periodic, repeat};
 use keystead_lifecycle::seals::UnsealGate;
+use keystead_raft::peer::HealingObstacle;
 use keystead_transit::Mounts;
 use keystead_types::Region;
 use tokio::sync::watch;
@@ -31,7 +32,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Readiness {
     /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<ServedRegion>>>,
-    healing_obstacle: watch::Sender<Option<String>>,
+    healing_obstacle: watch::Sender<Option<(HealingObstacle, String)>>,
     unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     pub certificates: NodeCertificates,
@@ -181,12 +182,12 @@ impl Readiness {
     }
 
     /// Returns why a node with a damaged database cannot join again yet.
-    pub fn healing_obstacle(&self) -> Option<String> {
+    pub fn healing_obstacle(&self) -> Option<(HealingObstacle, String)> {
         self.healing_obstacle.borrow().clone()
     }
 
-    pub fn set_healing_obstacle(&self, why: String) {
-        self.healing_obstacle.send_replace(Some(why));
+    pub fn set_healing_obstacle(&self, obstacle: (HealingObstacle, String)) {
+        self.healing_obstacle.send_replace(Some(obstacle));
     }
 
     /// Marks the process as started with these Regions, which never change afterwards.

@@ -2,15 +2,18 @@
 //! The next start then finds an empty data directory, and joins as any new node does.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use keystead_config::Config;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::cluster::{FormerIds, IdEnd, read_member_claim};
 use keystead_lifecycle::recovery::{damaged_data, inspect, set_damaged_data_aside};
-use keystead_raft::peer::join::JoinSecret;
-use keystead_raft::peer::{ClaimAnswer, ClaimantId, ask_for_confirmation, resolve_addresses};
+use keystead_raft::peer::join::{JoinRequestError, JoinSecret};
+use keystead_raft::peer::{
+    ClaimAnswer, ClaimantId, HealingObstacle, ask_for_confirmation, resolve_addresses,
+};
 use keystead_raft::{Confirmed, NodeMetadataError, NotConfirmed, OpenError};
 use keystead_region::error::RegionError;
 use keystead_server::Readiness;
@@ -78,43 +81,69 @@ impl<'a> DamagedDatabase<'a> {
     ) -> (NodeId, Confirmed) {
         let mut former_ids = FormerIds::read(&self.config.data_dir);
         loop {
-            let why = match self.confirm(claimant, &mut former_ids).await {
+            let waiting = match self.confirm(claimant, &mut former_ids).await {
                 Ok(confirmation) => return confirmation,
-                Err(obstacle) => format!("{obstacle:#}"),
+                Err(waiting) => waiting,
             };
-            if readiness.healing_obstacle().as_ref() != Some(&why) {
-                tracing::warn!(%why, "this node keeps its damaged database, and waits");
-                readiness.set_healing_obstacle(why);
+            if readiness.healing_obstacle().as_ref() != Some(&waiting) {
+                tracing::warn!(why = %waiting.1, "this node keeps its damaged database, and waits");
+                readiness.set_healing_obstacle(waiting);
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
+    /// An error has the kind of the obstacle, and a text for the operator.
     async fn confirm(
         &self,
         claimant: ClaimantId,
         former_ids: &mut FormerIds,
-    ) -> Result<(NodeId, Confirmed)> {
+    ) -> Result<(NodeId, Confirmed), (HealingObstacle, String)> {
         let Config { name, data_dir, .. } = self.config;
-        let mut earlier = damaged_data(data_dir)?;
-        // A power cut may have left a directory without a database.
-        earlier.retain(|folder| folder.join(DATABASE_DIR).exists());
-        ensure!(
-            earlier.len() < MAX_SET_ASIDE,
-            "{} already has {MAX_SET_ASIDE} damaged databases, so its disk may be failing",
-            data_dir.display()
-        );
-        let claim = read_member_claim(name, data_dir).context("read this node's certificate")?;
-        ensure!(former_ids.end_of(claim.node) != Some(IdEnd::Clone), NotConfirmed::Clone);
-        let mut refusals = Vec::new();
-        for seed in resolve_addresses(&self.seeds).await {
-            match ask_for_confirmation(&seed, &self.secret, &claim, claimant).await {
-                Ok(ClaimAnswer::Confirmed(confirmed)) => return Ok((claim.node, confirmed)),
-                Ok(ClaimAnswer::Clone) => return Err(note_clone(former_ids, claim.node)),
-                Err(error) => refusals.push(format!("{seed}: {error}")),
-            }
+        let claim = read_member_claim(name, data_dir).map_err(|error| {
+            (HealingObstacle::Other, format!("read this node's certificate: {error}"))
+        })?;
+        if former_ids.end_of(claim.node) == Some(IdEnd::Clone) {
+            return Err((HealingObstacle::Clone, NotConfirmed::Clone.to_string()));
         }
-        bail!("no member has confirmed it ({})", refusals.join("; "))
+        ensure_disk_is_sound(data_dir)
+            .map_err(|error| (HealingObstacle::FailingDisk, format!("{error:#}")))?;
+        let mut refusals = Vec::new();
+        let mut gravest = HealingObstacle::NoAnswer;
+        for seed in resolve_addresses(&self.seeds).await {
+            let answer = ask_for_confirmation(&seed, &self.secret, &claim, claimant).await;
+            let (obstacle, why) = match answer {
+                Ok(ClaimAnswer::Confirmed(confirmed)) => return Ok((claim.node, confirmed)),
+                Ok(ClaimAnswer::Refused { obstacle, why }) => (obstacle, why),
+                Err(error) => (obstacle_behind(&error), error.to_string()),
+            };
+            if obstacle == HealingObstacle::Clone {
+                return Err((obstacle, format!("{:#}", note_clone(former_ids, claim.node))));
+            }
+            gravest = gravest.max(obstacle);
+            refusals.push(format!("{seed}: {why}"));
+        }
+        Err((gravest, format!("no member has confirmed it ({})", refusals.join("; "))))
+    }
+}
+
+fn ensure_disk_is_sound(data_dir: &Path) -> Result<()> {
+    let mut earlier = damaged_data(data_dir)?;
+    // A power cut may have left a directory without a database.
+    earlier.retain(|folder| folder.join(DATABASE_DIR).exists());
+    ensure!(
+        earlier.len() < MAX_SET_ASIDE,
+        "{} already has {MAX_SET_ASIDE} damaged databases, so its disk may be failing",
+        data_dir.display()
+    );
+    Ok(())
+}
+
+fn obstacle_behind(error: &JoinRequestError) -> HealingObstacle {
+    match error {
+        JoinRequestError::NoAnswer(_) => HealingObstacle::NoAnswer,
+        JoinRequestError::SecretMismatch => HealingObstacle::WrongJoinSecret,
+        JoinRequestError::Refused(_) => HealingObstacle::Unnamed,
     }
 }
 

@@ -3,6 +3,7 @@
 mod confirmation;
 mod damaged_member;
 mod hung_disk;
+mod obstacle;
 mod replacement;
 mod succession;
 
@@ -14,6 +15,7 @@ use crate::node_core::Core;
 
 pub use confirmation::{ClaimFacts, Confirmed, LastEntry, NotConfirmed, judge_claim};
 pub use hung_disk::HUNG_DISK_AFTER;
+pub use obstacle::HealingObstacle;
 pub use replacement::{EnrolFacts, EnrolStep, Predecessor, next_enrol_step};
 
 /// From this cluster version on, every member answers the calls on which healing relies.

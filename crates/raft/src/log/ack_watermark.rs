@@ -6,6 +6,7 @@
 //!
 //! Appends write the watermark without fsync, so it survives a process crash but may be outdated
 //! after a power failure. The other members then detect lost data (`crate::history::rollback_detection`).
+//! The first entry of each leader is synced, because members may know no entry of a much older leader.
 
 use std::io;
 use std::sync::Arc;
@@ -57,6 +58,18 @@ pub(crate) fn acknowledged_entry(watermark: &[u8]) -> io::Result<Option<LogId>> 
     Ok(Watermark::decode(watermark.to_vec(), "note of what was promised")?.last_log_id)
 }
 
+/// Returns the stored form of the watermark of a node that has acknowledged nothing.
+pub(crate) fn first_watermark() -> Vec<u8> {
+    Watermark::default().encode()
+}
+
+/// On a node that has stopped, notes that the watermark is final if it names the end of the log.
+/// After a snapshot was installed, it does so only from the next entry on.
+pub(super) fn finalise_watermark(store: &dyn Store, log_end: Option<LogId>) -> io::Result<()> {
+    let Some(watermark) = store.read_watermark()? else { return Ok(()) };
+    store.set_watermark_final(acknowledged_entry(&watermark)? == log_end)
+}
+
 /// Keeps the stored watermark up to date.
 pub(super) struct WatermarkStore {
     store: Arc<dyn Store>,
@@ -66,6 +79,8 @@ pub(super) struct WatermarkStore {
 struct WatermarkState {
     watermark: Watermark,
     truncation_count: u64,
+    /// The last entry that this process has written with a sync.
+    synced: Option<LogId>,
 }
 
 /// The last log id at some moment. `truncation_count` reveals if the log was truncated since.
@@ -84,7 +99,7 @@ impl WatermarkStore {
         if let Some(bytes) = store.read_watermark()? {
             found.ensure_not_behind(&Watermark::decode(bytes, "note of what was promised")?)?;
         }
-        let state = WatermarkState { watermark: found, truncation_count: 0 };
+        let state = WatermarkState { watermark: found, truncation_count: 0, synced: None };
         Ok(Self { store, state: Mutex::new(state) })
     }
 
@@ -107,7 +122,9 @@ impl WatermarkStore {
             watermark.last_log_id = end.last_log_id;
         }
         watermark.vote = vote.or(watermark.vote);
-        state.set(&*self.store, watermark, false)
+        let leader = |entry: Option<LogId>| entry.map(|entry| entry.leader_id);
+        let has_new_leader = leader(watermark.last_log_id) != leader(state.synced);
+        state.set(&*self.store, watermark, has_new_leader)
     }
 
     /// Lowers the watermark before the log is truncated after `last`.
@@ -130,6 +147,9 @@ impl WatermarkState {
         if watermark != self.watermark {
             store.write_watermark(&watermark.encode(), durably)?;
             self.watermark = watermark;
+            if durably {
+                self.synced = watermark.last_log_id;
+            }
         }
         Ok(())
     }
@@ -153,5 +173,23 @@ impl Watermark {
         };
         let text = format!("the disk of this node lost data: it had acknowledged {what}");
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::SimStore;
+
+    #[test]
+    fn after_a_power_cut_the_watermark_names_an_entry_of_the_last_leader() {
+        let store = Arc::new(SimStore::default());
+        let watermarks = WatermarkStore::open(store.clone(), Watermark::default()).unwrap();
+        let entry = |term, index| LogId::new(Vote::new(term, 1).leader_id, index);
+        for last in [entry(1, 1), entry(1, 2), entry(2, 3), entry(2, 4)] {
+            watermarks.advance([watermarks.capture_log_end(Some(last))].into_iter(), None).unwrap();
+        }
+        let stored = store.after_crash(0).read_watermark().unwrap().unwrap();
+        assert_eq!(acknowledged_entry(&stored).unwrap(), Some(entry(2, 3)));
     }
 }

@@ -27,11 +27,11 @@ use crate::history::landmark::Landmark;
 use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
-use ack_watermark::{Watermark, WatermarkStore};
+use ack_watermark::{Watermark, WatermarkStore, finalise_watermark};
 use cache::Cache;
 use flusher::{Flusher, SyncWaiter};
 
-pub(crate) use ack_watermark::acknowledged_entry;
+pub(crate) use ack_watermark::{acknowledged_entry, first_watermark};
 pub(crate) use reader::LogReader;
 
 /// Row keys in the column `raft_meta`. The key 0x01 is taken by `crate::format`.
@@ -98,6 +98,7 @@ impl LogStore {
         state.check_readable_without_gaps(&*store)?;
         let found = Watermark { vote: state.vote, last_log_id: state.last };
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
+        store.set_watermark_final(false)?;
         let flusher = Flusher::start(
             Arc::clone(&store),
             Arc::clone(&watermarks),
@@ -153,6 +154,10 @@ impl LogStore {
     /// Syncs what was written and ends the flusher's thread.
     pub(crate) fn stop(&self) {
         self.shared.flusher.stop();
+        if self.shared.health.check().is_ok() {
+            // Without this note, which a full disk may refuse, health only advises more care.
+            let _ = finalise_watermark(&*self.shared.store, self.last_log_id());
+        }
     }
 }
 

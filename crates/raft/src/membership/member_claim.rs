@@ -7,9 +7,9 @@ use keystead_types::{Incarnation, NodeId};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use crate::log::acknowledged_entry;
+use crate::log::first_watermark;
 use crate::membership::cluster_identity::{ClusterIdentity, DNS_SUFFIX, node_dns_labels};
-use crate::store::RocksStore;
+use crate::store::watermark_file::FoundWatermark;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberClaim {
@@ -25,13 +25,18 @@ impl MemberClaim {
     pub fn read(name: &str, certificate: &[u8], database: &Path) -> io::Result<Self> {
         let (cluster_identity, node) = identity_in(certificate)
             .ok_or_else(|| io::Error::other("the certificate names no node"))?;
-        let watermark = RocksStore::read_watermark_in(database)?.unwrap_or_default();
+        let watermark = match FoundWatermark::read(database)? {
+            FoundWatermark::Lost => Vec::new(),
+            FoundWatermark::Blank => first_watermark(),
+            FoundWatermark::MaybeOld(watermark) | FoundWatermark::Final(watermark) => watermark,
+        };
         Ok(Self { cluster_identity, node, name: name.to_owned(), watermark })
     }
 
-    /// Whether the note names a log entry. Without one, a confirmation compares no history.
-    pub fn names_last_entry(&self) -> bool {
-        matches!(acknowledged_entry(&self.watermark), Ok(Some(_)))
+    /// Whether the claim of this database names the very end of its log. Only then does a
+    /// confirmation prove that the cluster has everything that is in it.
+    pub fn covers_whole_log(database: &Path) -> bool {
+        matches!(FoundWatermark::read(database), Ok(FoundWatermark::Final(_)))
     }
 }
 

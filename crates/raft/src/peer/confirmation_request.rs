@@ -8,16 +8,26 @@ use tonic::Status;
 
 use super::claimant::ClaimantId;
 use super::join::{self, CALLER_LABEL, JoinHandler, JoinRequestError, JoinSecret, RESPONDER_LABEL};
+use super::proto::refusal::Kind;
 use super::{ClusterIdentity, proto};
-use crate::healing::{Confirmed, NotConfirmed};
+use crate::healing::{Confirmed, HealingObstacle};
 use crate::membership::member_claim::MemberClaim;
 
-/// The answers on which a claimant acts. Every other refusal is only a text for its log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClaimAnswer {
     Confirmed(Confirmed),
-    Clone,
+    Refused { obstacle: HealingObstacle, why: String },
 }
+
+/// The obstacles that a member can name. It sends all others as `Kind::Other`.
+const KINDS: [(HealingObstacle, Kind); 6] = [
+    (HealingObstacle::Clone, Kind::Clone),
+    (HealingObstacle::NoQuorum, Kind::NoQuorum),
+    (HealingObstacle::HealingOff, Kind::HealingOff),
+    (HealingObstacle::NotRecorded, Kind::NotRecorded),
+    (HealingObstacle::Elsewhere, Kind::Elsewhere),
+    (HealingObstacle::OtherHistory, Kind::OtherHistory),
+];
 
 /// Asks the member at `address` to confirm the claim.
 pub fn ask_for_confirmation<'a>(
@@ -41,8 +51,10 @@ pub fn ask_for_confirmation<'a>(
         if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
-        Ok(if answer.is_clone {
-            ClaimAnswer::Clone
+        Ok(if let Some(refusal) = answer.refusal {
+            let known = KINDS.iter().find(|(_, kind)| *kind == refusal.kind());
+            let obstacle = known.map_or(HealingObstacle::Other, |(obstacle, _)| *obstacle);
+            ClaimAnswer::Refused { obstacle, why: refusal.text }
         } else if answer.has_moved {
             ClaimAnswer::Confirmed(Confirmed::Elsewhere)
         } else {
@@ -69,17 +81,20 @@ pub(super) async fn answer(
         name: request.name,
         watermark: request.watermark.into(),
     };
-    let response = proto::ConfirmMemberResponse { proof, is_clone: false, has_moved: false };
+    let response = proto::ConfirmMemberResponse { proof, refusal: None, has_moved: false };
     match handler.confirm_member(claim, claimant).await {
         Some(Ok(confirmed)) => Ok(proto::ConfirmMemberResponse {
             has_moved: confirmed == Confirmed::Elsewhere,
             ..response
         }),
         // A caller of 0.6.0 would take any response for a confirmation.
-        Some(Err(NotConfirmed::Clone)) if claimant.is_some() => {
-            Ok(proto::ConfirmMemberResponse { is_clone: true, ..response })
+        Some(Err(why)) if claimant.is_none() => Err(Status::failed_precondition(why.to_string())),
+        Some(Err(why)) => {
+            let known = KINDS.iter().find(|(obstacle, _)| *obstacle == why.obstacle());
+            let kind = known.map_or(Kind::Other, |(_, kind)| *kind);
+            let refusal = proto::Refusal { kind: kind.into(), text: why.to_string() };
+            Ok(proto::ConfirmMemberResponse { refusal: Some(refusal), ..response })
         }
-        Some(Err(refusal)) => Err(Status::failed_precondition(refusal.to_string())),
         None => Err(Status::failed_precondition("it is no member itself")),
     }
 }

@@ -25,6 +25,7 @@ mod snapshot_stream;
 mod state_request;
 mod tls;
 
+pub use crate::healing::HealingObstacle;
 pub use crate::membership::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use claimant::ClaimantId;
 pub use client::GrpcTransport;

@@ -7,7 +7,7 @@ mod rocks_helpers;
 #[cfg(any(test, feature = "testkit"))]
 mod sim;
 mod verification;
-mod watermark_file;
+pub(crate) mod watermark_file;
 
 pub use memory::MemStore;
 pub use rocks::{OpenError, RocksStore};

@@ -22,8 +22,6 @@ use crate::advice::RECOVERY_ADVICE;
 use crate::store::rocks_helpers::{cf_handle, io_error};
 use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
-/// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
-const WATERMARK_FILE: &str = "promised";
 /// RocksDB's file that names the manifest, which lists all other files.
 const CURRENT_FILE: &str = "CURRENT";
 const MEMTABLE_BYTES: usize = 32 << 20;
@@ -82,8 +80,7 @@ impl RocksStore {
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_descriptors(&options, path, columns);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
-        let watermark = WatermarkFile::open(&path.join(WATERMARK_FILE))
-            .map_err(|error| failed(error.to_string()))?;
+        let watermark = WatermarkFile::open(path).map_err(|error| failed(error.to_string()))?;
         Self::new(path, db, watermark).map_err(|error| failed(error.to_string()))
     }
 
@@ -91,17 +88,12 @@ impl RocksStore {
     pub fn open_read_only(path: &Path) -> Result<Self, OpenError> {
         let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
         // First, so that the watermark of a node that starts is not ahead of the database.
-        let watermark = WatermarkFile::read_once(&path.join(WATERMARK_FILE))
-            .map_err(|error| failed(error.to_string()))?;
+        let watermark =
+            WatermarkFile::read_once(path).map_err(|error| failed(error.to_string()))?;
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_for_read_only(&options, path, Column::ALL.map(Column::name), false);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
         Self::new(path, db, watermark).map_err(|error| failed(error.to_string()))
-    }
-
-    /// Reads the watermark of the store in this directory, without opening the database.
-    pub(crate) fn read_watermark_in(path: &Path) -> io::Result<Option<Vec<u8>>> {
-        WatermarkFile::read_once(&path.join(WATERMARK_FILE))?.read()
     }
 
     /// Copies all rows into memory.
@@ -163,6 +155,10 @@ impl Store for RocksStore {
 
     fn write_watermark(&self, watermark: &[u8], durable: bool) -> io::Result<()> {
         self.watermark.write(watermark, durable)
+    }
+
+    fn set_watermark_final(&self, is_final: bool) -> io::Result<()> {
+        self.watermark.set_final(&self.path, is_final)
     }
 
     fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {

@@ -1,12 +1,16 @@
 //! Stores the watermark: a few bytes, overwritten in place, that record acknowledged log indexes.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use keystead_crypto::digest::sha256;
 
+/// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
+const WATERMARK_FILE: &str = "promised";
+/// A copy of the watermark, which exists only from a clean stop until the next start.
+const FINAL_FILE: &str = "promised-final";
 /// The size limit of the contents. The file must fit in one sector, which is written atomically.
 const MAX_BYTES: usize = 500;
 const CHECKSUM_BYTES: usize = 8;
@@ -19,15 +23,21 @@ pub(super) enum WatermarkFile {
 }
 
 impl WatermarkFile {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(super) fn open(database: &Path) -> io::Result<Self> {
+        let path = database.join(WATERMARK_FILE);
+        let is_new = !path.try_exists()?;
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        if is_new {
+            // Otherwise a power cut could look like the loss of the file.
+            File::open(database)?.sync_all()?;
+        }
         Ok(Self::Open(file))
     }
 
     /// Keeps the present contents, for a store that is only read.
-    pub(super) fn read_once(path: &Path) -> io::Result<Self> {
-        match File::open(path) {
+    pub(super) fn read_once(database: &Path) -> io::Result<Self> {
+        match File::open(database.join(WATERMARK_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::ReadOnce(None)),
             file => Self::Open(file?).read().map(Self::ReadOnce),
         }
@@ -45,7 +55,7 @@ impl WatermarkFile {
             let marker = rest.get(..usize::from(u16::from_be_bytes(*length)))?;
             (*check == checksum(marker)).then(|| marker.to_vec())
         });
-        if marker.is_none() && read > 0 {
+        if marker.is_none() && !is_blank(&bytes) {
             tracing::warn!("ignored a damaged record of acknowledged log positions");
         }
         Ok(marker)
@@ -60,10 +70,85 @@ impl WatermarkFile {
         file.write_all_at(&bytes, 0)?;
         if durably { file.sync_data() } else { Ok(()) }
     }
+
+    /// Creates or removes the copy that shows that the watermark is final.
+    pub(super) fn set_final(&self, database: &Path, is_final: bool) -> io::Result<()> {
+        let Self::Open(file) = self else { return Ok(()) };
+        let path = database.join(FINAL_FILE);
+        if is_final && let Some(watermark) = self.read()? {
+            // A copy that is lost or torn proves nothing, so it needs no sync.
+            file.sync_data()?;
+            return fs::write(path, watermark);
+        }
+        match fs::remove_file(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| File::open(database)?.sync_all()),
+        }
+    }
+}
+
+/// The watermark of a database that cannot be opened.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum FoundWatermark {
+    /// The file is missing or damaged.
+    Lost,
+    /// No write has reached the disk.
+    Blank,
+    /// The node did not stop cleanly, so it may have acknowledged later entries.
+    MaybeOld(Vec<u8>),
+    Final(Vec<u8>),
+}
+
+impl FoundWatermark {
+    pub(crate) fn read(database: &Path) -> io::Result<Self> {
+        let Some(watermark) = WatermarkFile::read_once(database)?.read()? else {
+            let is_blank =
+                fs::read(database.join(WATERMARK_FILE)).is_ok_and(|file| is_blank(&file));
+            return Ok(if is_blank { Self::Blank } else { Self::Lost });
+        };
+        let is_final = fs::read(database.join(FINAL_FILE)).is_ok_and(|copy| copy == watermark);
+        Ok(if is_final { Self::Final(watermark) } else { Self::MaybeOld(watermark) })
+    }
+}
+
+/// After a power cut, a file that was never synced is empty, or on some file systems full of zeros.
+fn is_blank(contents: &[u8]) -> bool {
+    contents.iter().all(|byte| *byte == 0)
 }
 
 fn checksum(marker: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut check = [0; CHECKSUM_BYTES];
     check.copy_from_slice(&sha256(marker)[..CHECKSUM_BYTES]);
     check
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watermark_is_final_only_while_it_equals_the_copy_of_a_clean_stop() {
+        let folder = tempfile::tempdir().unwrap();
+        let database = folder.path();
+        let found = || FoundWatermark::read(database).unwrap();
+        assert_eq!(found(), FoundWatermark::Lost);
+        let file = WatermarkFile::open(database).unwrap();
+        assert_eq!(found(), FoundWatermark::Blank);
+        file.write(b"one", false).unwrap();
+        assert_eq!(found(), FoundWatermark::MaybeOld(b"one".to_vec()));
+        file.set_final(database, true).unwrap();
+        assert_eq!(found(), FoundWatermark::Final(b"one".to_vec()));
+        file.set_final(database, false).unwrap();
+        assert_eq!(found(), FoundWatermark::MaybeOld(b"one".to_vec()));
+
+        // An earlier release leaves the copy in place.
+        file.set_final(database, true).unwrap();
+        file.write(b"two", false).unwrap();
+        assert_eq!(found(), FoundWatermark::MaybeOld(b"two".to_vec()));
+
+        fs::write(database.join(WATERMARK_FILE), [0; 40]).unwrap();
+        assert_eq!(found(), FoundWatermark::Blank);
+        fs::write(database.join(WATERMARK_FILE), [1; 40]).unwrap();
+        assert_eq!(found(), FoundWatermark::Lost);
+    }
 }

@@ -129,6 +129,12 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
+    /// Durably notes whether the stored watermark is final: it names the end of the log, and the node
+    /// writes nothing more. Any other watermark may be older than the log.
+    fn set_watermark_final(&self, _is_final: bool) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Returns the last written watermark, if it is readable.
     fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
         Ok(None)

@@ -6,7 +6,9 @@ use keystead_config::Config;
 use keystead_lifecycle::cluster::{FormerIds, IdEnd, read_member_claim};
 use keystead_lifecycle::recovery::leftover_data;
 use keystead_raft::peer::join::JoinSecret;
-use keystead_raft::peer::{ClaimAnswer, ClaimantId, ask_for_confirmation, resolve_addresses};
+use keystead_raft::peer::{
+    ClaimAnswer, ClaimantId, HealingObstacle, ask_for_confirmation, resolve_addresses,
+};
 use keystead_raft::{MemberClaim, NotConfirmed};
 
 use crate::production::damaged_database::note_clone;
@@ -44,5 +46,7 @@ async fn is_refused_as_clone(
     let claimant = ClaimantId::generate()?;
     let seeds = resolve_addresses(seeds).await;
     let asked = seeds.iter().map(|seed| ask_for_confirmation(seed, secret, &claim, claimant));
-    Ok(join_all(asked).await.iter().any(|answer| matches!(answer, Ok(ClaimAnswer::Clone))))
+    Ok(join_all(asked).await.iter().any(|answer| {
+        matches!(answer, Ok(ClaimAnswer::Refused { obstacle: HealingObstacle::Clone, .. }))
+    }))
 }

@@ -3,21 +3,57 @@
 use std::path::Path;
 
 use keystead_health::{Condition, Finding, Place};
+use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::cluster::read_member_claim;
 use keystead_lifecycle::recovery::damaged_data;
-use keystead_raft::HUNG_DISK_AFTER;
+use keystead_raft::peer::HealingObstacle;
+use keystead_raft::{HUNG_DISK_AFTER, MemberClaim};
 
 use crate::health::facts::{Facts, privileged};
 use crate::readiness::Readiness;
 
 pub(super) fn waits(readiness: &Readiness) -> Option<Finding> {
-    let why = readiness.healing_obstacle()?;
+    let (obstacle, why) = readiness.healing_obstacle()?;
     Some(Finding::new(
         Condition::HealingWaits,
         format!("The database is damaged, and the node cannot join again by itself: {why}."),
-        "Start the members that are down. If that does not help, stop this node, keep every data \
-         directory, and run `keystead recover`.",
+        next_step(obstacle),
     ))
+}
+
+fn next_step(obstacle: HealingObstacle) -> &'static str {
+    match obstacle {
+        HealingObstacle::NoAnswer | HealingObstacle::Unnamed | HealingObstacle::NoQuorum => {
+            "Start the members that are down. If they run, check the network and cluster.seeds. If \
+             that does not help, stop this node, keep every data directory, and run `keystead recover`."
+        }
+        HealingObstacle::WrongJoinSecret => {
+            "Copy the join secret from a member to this machine, and restart this node."
+        }
+        HealingObstacle::HealingOff => {
+            "Finish the upgrade, and set `cluster.heal = true` on the other members. Or stop this \
+             node, and run `keystead recover`."
+        }
+        HealingObstacle::NotRecorded => {
+            "The other members take no change, for example because a disk is full. Run `keystead \
+             health` on one of them, and follow its advice."
+        }
+        HealingObstacle::Elsewhere => {
+            "If this machine is a copy, stop this node. If it has moved, wait, or let the member's \
+             address in `keystead cluster status` lead to it."
+        }
+        HealingObstacle::FailingDisk => {
+            "Replace the disk, and keep the folders `before-recovery-…` on other storage. The node \
+             goes on by itself once they have been moved away."
+        }
+        HealingObstacle::Clone => {
+            "Stop this node. If this machine shall replace the original, stop that too, and run \
+             `keystead recover` here."
+        }
+        HealingObstacle::OtherHistory | HealingObstacle::Other => {
+            "Stop this node, keep every data directory, and run `keystead recover`."
+        }
+    }
 }
 
 pub(super) fn disk_hangs(facts: &Facts<'_>) -> Option<Finding> {
@@ -53,10 +89,12 @@ pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {
     folders.iter().map(|folder| set_aside(facts, folder, has_healed)).collect()
 }
 
-/// Whether this timeline confirmed the last log entry of a database before it was set aside.
+/// Whether this timeline confirmed the very end of a database's log before it was set aside. After a
+/// power cut, the confirmed entry may be older, and the others may have been rolled back to it.
 fn is_history_proven(facts: &Facts<'_>, folder: &Path) -> bool {
     read_member_claim("", folder).is_ok_and(|claim| {
-        claim.cluster_identity == facts.status.cluster_identity && claim.names_last_entry()
+        claim.cluster_identity == facts.status.cluster_identity
+            && MemberClaim::covers_whole_log(&folder.join(DATABASE_DIR))
     })
 }
 
@@ -73,7 +111,7 @@ fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
         return finding(
             "Check the disk for faults. Move the folder to other storage, and keep it.",
         )
-        .with_detail("Nothing proves that the cluster has all keys of that database.");
+        .with_detail("Nothing proves that the cluster has all keys of that database. Only a node that has stopped cleanly knows its last change for sure.");
     }
     let command = format!("rm -r '{}'", folder.replace('\'', r"'\''"));
     finding("Check the disk for faults, and delete the folder.")
