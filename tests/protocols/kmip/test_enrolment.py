@@ -231,8 +231,7 @@ def test_a_client_that_may_only_encrypt_cannot_choose_the_iv_of_gcm(node, client
 def test_stored_keys_are_at_risk_until_the_archive_comes_first(tmp_path):
     with site() as cluster:
         node, place = cluster.nodes[0], tmp_path / "place"
-        with enrol(node, "array").connect(node) as wire:
-            wire.create()
+        # The advice comes before the first client, whose first key could be lost.
         health.see(node, "StoredKeysAtRisk")
         place.mkdir()
         cluster.settings |= archive_sites.settings(tmp_path, place, archive_before_use=True)

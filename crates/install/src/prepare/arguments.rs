@@ -57,7 +57,7 @@ pub struct PrepareArguments {
     /// Serve Vault's transit API, with the keys of the first account.
     #[arg(long)]
     pub transit: bool,
-    /// Serve KMIP on port 5696, for the first account.
+    /// Serve KMIP on port 5696, for the first account; with --backups, new keys wait for the archive.
     #[arg(long)]
     pub kmip: bool,
 

@@ -28,6 +28,9 @@ folder = "/var/backups/keystead"
     ));
     if let Some(place) = &kit.buckets.backups {
         text.push_str(&format!("copy_to = [{}]\narchive = true\n", quoted(place)));
+        if kit.archives_before_use {
+            text.push_str("archive_before_use = true\n");
+        }
         if kit.buckets.backup_directory().is_none() {
             text.push_str(&store(kit));
         }

@@ -74,6 +74,9 @@ pub struct Kit {
     /// false in a kit that began with 0.5.0, and for a drill.
     #[serde(default)]
     pub is_self_maintaining: bool,
+    /// Whether the keys of KMIP clients wait for the archive. Release 0.6.0 served KMIP without that.
+    #[serde(default)]
+    pub archives_before_use: bool,
 }
 
 /// What the nodes serve besides AWS's API.
@@ -137,6 +140,7 @@ impl Kit {
             history: KitHistory::default(),
             seal_generated_ms: None,
             is_self_maintaining: true,
+            archives_before_use: false,
             member: MemberSecrets {
                 seal_file: random_secret(&STANDARD)?,
                 join_secret: random_secret(&URL_SAFE_NO_PAD)?,
@@ -156,6 +160,8 @@ impl Kit {
         arguments.remove.iter().try_for_each(|option| self.remove(*option, arguments))?;
         self.protocols.transit |= arguments.transit;
         self.protocols.kmip |= arguments.kmip;
+        self.archives_before_use =
+            self.protocols.kmip && (self.archives_before_use || arguments.kmip);
         // Release 0.5.0 cannot read this entry, so only a kit that uses the options has it.
         if self.protocols != earlier_protocols {
             self.history.record(Setting::Protocols, &serde_json::to_vec(&self.protocols)?);

@@ -244,9 +244,11 @@ fn the_kit_remembers_the_protocols_and_a_directory_for_backups() {
     let (config, first) = prepare("prod", &options, "a.example");
     assert_eq!(config.kmip.unwrap().listen.port(), 5696);
     assert_eq!(config.shared["backup.copy_to"], "/mnt/backups");
+    assert_eq!(config.shared["backup.archive_before_use"], "true");
 
     let (config, next) = prepare("next", &format!("{KIT} --remove kmip"), "a.example");
     assert!(config.transit.is_some() && config.kmip.is_none());
+    assert!(!config.shared.contains_key("backup.archive_before_use"));
     assert_eq!(next.backup_directory.as_deref(), Some("/mnt/backups"));
     assert_eq!(first.history.changes_from(&next.history).reverted, ["transit or KMIP"]);
 

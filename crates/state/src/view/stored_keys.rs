@@ -45,6 +45,10 @@ impl View {
         self.kmip_clients.values()
     }
 
+    pub fn has_kv_mount(&self) -> bool {
+        self.mounts.values().any(|mount| mount.kv_key.is_some())
+    }
+
     pub fn kmip_clients_of(
         &self,
         account: AccountId,

@@ -66,13 +66,12 @@ fn precautions(facts: &Facts<'_>) -> Vec<Finding> {
     let (view, maintenance) = (facts.view, &facts.served.maintenance);
     let has_copies = maintenance.backups.iter().any(|it| !it.copy_destinations.is_empty());
     let has_archive = maintenance.archive.is_some();
-    let has_stored_keys = view.stored_keys().count() > 0;
     let voters = facts.status.members.iter().filter(|member| member.is_voter).count();
     let all = [
         (Condition::TooFewVoters, voters < 3),
         (Condition::NoBackupCopy, !has_copies),
         (Condition::NoArchive, !has_archive),
-        (Condition::StoredKeysAtRisk, has_stored_keys && !view.strict_archive().is_on()),
+        (Condition::StoredKeysAtRisk, takes_stored_keys(facts) && !view.strict_archive().is_on()),
         (Condition::NoAuditDelivery, !facts.served.cloudtrail.delivers()),
     ];
     let holding = all.into_iter().filter(|(_, holds)| *holds);
@@ -80,6 +79,15 @@ fn precautions(facts: &Facts<'_>) -> Vec<Finding> {
     found.extend(because(Condition::NoSpareSeal, too_few_seals(view)));
     found.extend(because(Condition::DrillOverdue, overdue_drill(view)));
     found
+}
+
+/// The advice must come before the first stored key, because that key could be the one that is lost.
+fn takes_stored_keys(facts: &Facts<'_>) -> bool {
+    let view = facts.view;
+    view.stored_keys().count() > 0
+        || facts.readiness.health.notes().kmip_account.is_some()
+        || view.kmip_clients().next().is_some()
+        || view.has_kv_mount()
 }
 
 pub fn too_few_seals(view: &View) -> Option<String> {
