@@ -18,14 +18,21 @@ PASSPHRASE = "open sesame, please"
 
 
 class Site(Cluster):
-    """The kit's machines have the members' names, and its load balancer is `localhost`."""
+    """The kit's machines have the members' names, and its load balancer is `localhost`.
 
-    def __init__(self, folder, size, first_program):
+    `names` are instead the name of the only machine, and that of a load balancer if there is one.
+    """
+
+    def __init__(self, folder, size, first_program, settings=None, names=None, options=()):
         self.clock = MachineClock(folder)
-        super().__init__(folder, environment=self.clock.environment, size=size)
+        super().__init__(folder, settings, self.clock.environment, size=size)
+        balancers = ["localhost"]
+        if names:
+            self.nodes[0].name, *balancers = names
         machines = ",".join(node.name for node in self.nodes)
-        options = f"--region={REGION}", f"--machines={machines}", "--load-balancer=localhost"
-        self.prepare("prod", *options, program=first_program)
+        options = f"--region={REGION}", f"--machines={machines}", *options
+        options += tuple(f"--load-balancer={name}" for name in balancers)
+        self.first_summary = self.prepare("prod", *options, program=first_program)
         self.bundle.write_bytes((folder / "prod/admin/ca.pem").read_bytes())
         for node in self.nodes:
             self.install(node)
@@ -62,12 +69,20 @@ class Site(Cluster):
         files["certificate"].write_text(certificate)
         self.operators_file.write_text(secrets["operator_ca"])
         if issuer := secrets.get("issuer"):
-            (node.data / "draft").write_text(issuer + certificate)
-            (node.data / "draft").replace(node.data / "tls-issuer.pem")
+            self.hand_over(node, issuer)
         node.own["tls"] = {name: str(file) for name, file in files.items()}
         if "\nrenew = true" in (source / "keystead.toml").read_text():
             node.own["tls"]["renew"] = True
         node.configure()
+
+    def hand_over(self, node, issuer):
+        (node.data / "draft").write_text(issuer + (node.folder / "tls.crt").read_text())
+        (node.data / "draft").replace(node.data / "tls-issuer.pem")
+
+    def issuers(self):
+        """Returns the issuer of each machine in the newest folders."""
+        files = self.newest.glob("machines/*/secrets.enc")
+        return {it.parent.name: machine_secrets.read(it, PASSPHRASE)["issuer"] for it in files}
 
     def take_step(self, _place, words):
         """Runs a command of a health finding."""
@@ -120,10 +135,10 @@ class Site(Cluster):
 
 
 @contextlib.contextmanager
-def prepared(size=1, first_program=None, members_program=None):
+def prepared(size=1, first_program=None, members_program=None, **more):
     """`first_program` writes the first kit. Both programs default to the one under test."""
     with tempfile.TemporaryDirectory(prefix="keystead-") as folder:
-        site = Site(pathlib.Path(folder), size, first_program)
+        site = Site(pathlib.Path(folder), size, first_program, **more)
         for node in site.nodes:
             node.program = members_program
         try:

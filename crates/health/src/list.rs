@@ -183,14 +183,14 @@ conditions! {
     KitCaExpires: Warning, Cluster, "docs/operate/certificates.md#give-the-cas-successors";
     /// The node does not renew its certificate from the recovery kit.
     NodeRenewalOff: Advice, Member, "docs/operate/certificates.md#turn-renewal-on";
-    /// The node should renew its certificate, but the cluster has no issuer for it.
+    /// The node should renew its certificate, but has no issuer for it.
     NodeIssuerMissing: Warning, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
     /// The node could not make a certificate that passes its check, and keeps its present one.
     NodeRenewalFails: Warning, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
     /// The node's issuer is from 0.6.0, and some TLS libraries refuse its chain.
-    NodeIssuerOutdated: Advice, Member, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
+    NodeIssuerOutdated: Advice, Member, "docs/operate/certificates.md#replace-the-issuers-of-060";
     /// The cluster's state has the issuers of its machines, so every backup has them too.
-    IssuersInBackups: Advice, Cluster, "docs/operate/certificates.md#how-nodes-renew-their-certificates";
+    IssuersInBackups: Advice, Cluster, "docs/operate/certificates.md#replace-the-issuers-of-060";
     /// An operator's certificate expires soon, or has just expired.
     OperatorCertificateExpires: Warning, Cluster, "docs/operate/certificates.md#if-a-profile-has-expired";
     /// The cluster does not renew the certificates of operators.

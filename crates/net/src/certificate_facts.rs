@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use keystead_types::UnixMillis;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::{OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_NAME_CONSTRAINTS};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::AttributeTypeAndValue;
 
@@ -18,6 +20,8 @@ pub const KIT_NODE_CA: &str = "Keystead node CA ";
 pub const KIT_OPERATOR_CA: &str = "Keystead operator CA ";
 /// The common name of the cluster's issuer for operators begins like this.
 pub const OPERATOR_ISSUER: &str = "Keystead operator issuer ";
+/// The subject of the certificates that a recovery kit gives to nodes.
+pub const NODE_SUBJECT: &str = "Keystead node";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateFacts {
@@ -39,6 +43,30 @@ pub struct CertificateFacts {
     pub expires: UnixMillis,
     /// How many intermediate CAs may follow this CA, if it limits them.
     pub path_length: Option<u32>,
+    pub name_constraints: Option<NameConstraints>,
+}
+
+/// The extension that limits the names for which a CA may sign.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NameConstraints {
+    /// The extension's value.
+    pub der: Vec<u8>,
+    pub is_critical: bool,
+    /// Release 0.6.0 wrote this order, which wolfSSL refuses.
+    pub precede_basic_constraints: bool,
+}
+
+impl NameConstraints {
+    fn of(certificate: &X509Certificate<'_>) -> Option<Self> {
+        let mut extensions = certificate.extensions().iter();
+        let found = extensions.find(|one| one.oid == OID_X509_EXT_NAME_CONSTRAINTS)?;
+        Some(Self {
+            der: found.value.to_vec(),
+            is_critical: found.critical,
+            precede_basic_constraints: extensions
+                .any(|later| later.oid == OID_X509_EXT_BASIC_CONSTRAINTS),
+        })
+    }
 }
 
 impl CertificateFacts {
@@ -76,6 +104,7 @@ impl CertificateFacts {
             begins: millis(parsed.validity().not_before),
             expires: millis(parsed.validity().not_after),
             path_length,
+            name_constraints: NameConstraints::of(&parsed),
         })
     }
 
@@ -97,13 +126,28 @@ impl CertificateFacts {
 
     /// Whether `ca` itself has signed this certificate for a client, and it is valid at `time`.
     pub fn is_client_of(&self, ca: &[u8], time: UnixMillis) -> bool {
+        self.is_signed_by(ca, webpki::KeyUsage::client_auth(), time)
+    }
+
+    /// Like [`Self::is_client_of`], for a server with all of this certificate's names.
+    pub fn is_server_of(&self, ca: &[u8], time: UnixMillis) -> bool {
+        let Ok(own) = webpki::EndEntityCert::try_from(&self.der) else { return false };
+        let has_name = |name: &String| {
+            ServerName::try_from(name.as_str())
+                .is_ok_and(|name| own.verify_is_valid_for_subject_name(&name).is_ok())
+        };
+        self.names.iter().all(has_name)
+            && self.is_signed_by(ca, webpki::KeyUsage::server_auth(), time)
+    }
+
+    /// The name constraints of `ca` count too.
+    fn is_signed_by(&self, ca: &[u8], usage: webpki::KeyUsage, time: UnixMillis) -> bool {
         let ca = CertificateDer::from(ca);
         let Ok(anchor) = webpki::anchor_from_trusted_cert(&ca) else { return false };
         let Ok(own) = webpki::EndEntityCert::try_from(&self.der) else { return false };
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let (algorithms, anchors) = (provider.signature_verification_algorithms.all, [anchor]);
         let time = UnixTime::since_unix_epoch(Duration::from_millis(time.0));
-        let usage = webpki::KeyUsage::client_auth();
         own.verify_for_usage(algorithms, &anchors, &[], time, usage, None, None).is_ok()
     }
 }

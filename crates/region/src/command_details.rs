@@ -16,6 +16,7 @@ pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
         Operation::AdvanceAuthority(_) => "AdvanceAuthorityRotation",
         Operation::ChangeRenewal(op) => match op.change.as_ref()? {
             Change::AddNodeIssuer(_) => "AddNodeIssuer",
+            Change::DropNodeIssuers(_) => "DropNodeIssuers",
             Change::CreateOperatorIssuer(_) => "EnsureOperatorIssuer",
             Change::SetOperatorRenewal(true) => "EnableOperatorRenewal",
             Change::ShortenRenewalsToMs(_) => "ShortenOperatorRenewals",
@@ -69,6 +70,7 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
             Change::AddNodeIssuer(new) => {
                 details.text_if_any("ca", &new.root).text_list("names", &new.names)
             }
+            Change::DropNodeIssuers(dropped) => details.text_list("hosts", &dropped.hosts),
             Change::ShortenRenewalsToMs(end) => {
                 details.text_if_any("expires", &UnixMillis(*end).to_string())
             }

@@ -65,6 +65,8 @@ pub const COPY_PROOFS_VERSION: u32 = 12;
 pub const OPERATORS_VERSION: u32 = 12;
 /// From this cluster version, the cluster renews the certificates of nodes and operators.
 pub const RENEWAL_VERSION: u32 = 13;
+/// From this cluster version, the state can give up the machines' issuers, and has their certificates.
+pub const LOCAL_ISSUERS_VERSION: u32 = 14;
 /// From this cluster version, credentials record their origins, and each kind can be revoked.
 pub const CREDENTIALS_VERSION: u32 = 13;
 /// From this cluster version, the state has the tokens, the mounts and the key settings of the transit

@@ -10,6 +10,7 @@ use keystead_types::{AccountId, Region};
 use rustls::pki_types::DnsName;
 use serde::{Deserialize, Serialize};
 
+use super::issuer_policy::IssuerArguments;
 use super::succession::RenewalArguments;
 use crate::prepared::machine_folder::ADMINISTRATOR;
 
@@ -60,6 +61,8 @@ pub struct PrepareArguments {
     /// Serve KMIP on port 5696, for the first account; with --backups, new keys wait for the archive.
     #[arg(long)]
     pub kmip: bool,
+    #[command(flatten)]
+    pub issuers: IssuerArguments,
 
     /// Bucket for backups and the archive, as s3://BUCKET/PREFIX, or a directory that all machines mount.
     #[arg(long, value_name = "PLACE", value_parser = parse_backups, help_heading = "Buckets")]
@@ -194,6 +197,8 @@ pub enum Removed {
     Kmip,
     AutoRenew,
     PreviousCas,
+    RiskForgedNames,
+    RiskForgedAddresses,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -1,19 +1,20 @@
 //! A CA that the recovery kit keeps, for the certificates of nodes or of operators.
 
-use std::net::Ipv4Addr;
-
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use keystead_admin_api::READER_URI;
 use keystead_crypto::random;
-use keystead_net::certificate_facts::CertificateFacts;
+use keystead_lifecycle::renewal::{SigningCa, to_pem};
+use keystead_net::certificate_facts::{CertificateFacts, NODE_SUBJECT, machine_time};
 use keystead_types::lower_hex;
 use rcgen::{
-    BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose,
-    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SanType,
 };
 use serde::{Deserialize, Serialize};
 use time::{Date, Duration, OffsetDateTime};
 
+use super::issuer_policy::IssuerPolicy;
+use crate::prepared::certificates::{ensure_key_matches, verify};
 use crate::prepared::encrypted::Secret;
 
 const CA_LIFETIME: Duration = Duration::days(3650);
@@ -78,21 +79,35 @@ impl Authority {
 
     /// Returns the certificate and the key of the CA from which a node renews, in one PEM text. It
     /// can sign only for servers with these names, unless this CA allows no intermediate.
-    pub fn issuer_for(&self, hosts: &[String]) -> Result<Secret> {
+    pub fn issuer_for(&self, hosts: &[String], policy: IssuerPolicy) -> Result<Secret> {
         if !self.allows_intermediate() {
             return Ok(Secret([self.certificate(), self.identity.key.0.as_str()].concat()));
         }
         let name = format!("Keystead node issuer {}", lower_hex(&random::bytes::<4>()?));
         let mut intermediate = ca_parameters(&name)?;
         intermediate.not_after = OffsetDateTime::from_unix_timestamp(self.expires)?;
-        intermediate.name_constraints = Some(limit_to(hosts));
+        intermediate.custom_extensions.push(policy.name_constraints(hosts)?);
         intermediate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         let Identity { certificate, key } = self.sign(intermediate)?;
         Ok(Secret([certificate.as_str(), key.0.as_str()].concat()))
     }
 
     pub fn issue_for_node(&self, hosts: &[String]) -> Result<Identity> {
-        self.issue("Keystead node", (hosts, None), ExtendedKeyUsagePurpose::ServerAuth)
+        self.issue(NODE_SUBJECT, (hosts, None), ExtendedKeyUsagePurpose::ServerAuth)
+    }
+
+    /// Lets `issuer` make a node's first chain just as it makes all later ones, so that a client that
+    /// accepts the first accepts them too.
+    pub fn issue_for_node_through(&self, issuer: &Secret, hosts: &[String]) -> Result<Identity> {
+        let Identity { certificate, key } = self.issue_for_node(hosts)?;
+        let model = CertificateFacts::from_pem(certificate.as_bytes());
+        let model = model.first().context("read the new certificate")?;
+        let now = machine_time();
+        let chain = SigningCa::from_pem(issuer.0.as_bytes())?.renew_for_node(model, now, now)?;
+        let certificate = to_pem(&chain);
+        verify(&certificate, self.certificate(), hosts)?;
+        ensure_key_matches(&certificate, &key.0)?;
+        Ok(Identity { certificate, key })
     }
 
     pub fn issue_for_operator(&self, name: &str, is_reader: bool) -> Result<Identity> {
@@ -128,29 +143,6 @@ impl Authority {
         let certificate = new.signed_by(&key, &issuer)?.pem();
         Ok(Identity { certificate, key: Secret(key.serialize_pem()) })
     }
-}
-
-/// A kind of name that the constraints do not mention would be unlimited (RFC 5280, 4.2.1.10).
-fn limit_to(hosts: &[String]) -> NameConstraints {
-    let subnet = |address: Ipv4Addr| {
-        GeneralSubtree::IpAddress(CidrSubnet::V4(address.octets(), [u8::MAX; 4]))
-    };
-    let (mut names, mut addresses) = (Vec::new(), Vec::new());
-    for host in hosts {
-        match host.parse::<Ipv4Addr>() {
-            Ok(address) => addresses.push(subnet(address)),
-            Err(_) => names.push(GeneralSubtree::DnsName(host.clone())),
-        }
-    }
-    // No server has this name or this address.
-    if names.is_empty() {
-        names.push(GeneralSubtree::DnsName("invalid".into()));
-    }
-    if addresses.is_empty() {
-        addresses.push(subnet(Ipv4Addr::BROADCAST));
-    }
-    names.append(&mut addresses);
-    NameConstraints { permitted_subtrees: names, excluded_subtrees: Vec::new() }
 }
 
 fn ca_parameters(name: &str) -> Result<CertificateParams> {

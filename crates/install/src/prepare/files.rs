@@ -62,7 +62,7 @@ fn add_machine(
     if kit.buckets.ca.is_some() {
         variables.insert("AWS_CA_BUNDLE".into(), Secret("/etc/keystead/s3-ca.pem".into()));
     }
-    let identity = kit.certificate_for(host)?;
+    let (identity, issuer) = kit.certificate_for(host)?;
     let is_member = matches!(role, Role::Member(_));
     let secrets = MachineSecrets {
         kit_id: kit.id.clone(),
@@ -75,7 +75,7 @@ fn add_machine(
         seal: kit.seal()?,
         config_digest: digest(config.as_bytes()),
         node_ca: kit.ca(),
-        issuer: kit.issuer_for(host)?,
+        issuer,
         tls_key: identity.key,
         operator_ca: kit.operator_cas(),
         s3_ca: kit.buckets.ca.clone(),

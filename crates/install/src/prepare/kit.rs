@@ -19,6 +19,7 @@ use zeroize::Zeroizing;
 
 use super::arguments::{Endpoint, PrepareArguments, Removed, Replaced, S3Credentials};
 use super::authority::{Authority, Identity};
+use super::issuer_policy::IssuerPolicy;
 use super::own_certificates::{OwnCertificates, read_ca};
 use super::succession::{RenewalArguments, Succession};
 use crate::prepared::encrypted::{Contents, Secret};
@@ -66,6 +67,8 @@ pub struct Kit {
     succession: Succession,
     /// The setting `tls.renew`. The folders of a kit that began with 0.5.0 do not mention it.
     pub renews: Option<bool>,
+    #[serde(default)]
+    pub issuers: IssuerPolicy,
     pub member: MemberSecrets,
     #[serde(default)]
     pub history: KitHistory,
@@ -136,6 +139,7 @@ impl Kit {
             certificates: Certificates::Issued(Authority::generate_for_nodes()?),
             succession: Succession::default(),
             renews: Some(true),
+            issuers: IssuerPolicy::OF_NEW_CLUSTER,
             operator_ca: Authority::generate("operator")?,
             history: KitHistory::default(),
             seal_generated_ms: None,
@@ -162,6 +166,7 @@ impl Kit {
         self.protocols.kmip |= arguments.kmip;
         self.archives_before_use =
             self.protocols.kmip && (self.archives_before_use || arguments.kmip);
+        self.issuers.apply(&arguments.issuers);
         // Release 0.5.0 cannot read this entry, so only a kit that uses the options has it.
         if self.protocols != earlier_protocols {
             self.history.record(Setting::Protocols, &serde_json::to_vec(&self.protocols)?);
@@ -224,32 +229,37 @@ impl Kit {
         if self.needs_release_0_6() { "0.6.0" } else { "0.5.0" }
     }
 
-    /// Returns the CA from which this machine renews its certificate, if it does.
-    pub fn issuer_for(&self, host: &str) -> Result<Option<Secret>> {
+    /// Returns the CA that gives the machines their issuers, if they renew their certificates.
+    pub fn renewing_ca(&self) -> Option<&Authority> {
         match &self.certificates {
-            Certificates::Issued(ca) if self.renews == Some(true) => {
-                ca.issuer_for(&self.names_of(host)).map(Some)
-            }
-            _ => Ok(None),
+            Certificates::Issued(ca) if self.renews == Some(true) => Some(ca),
+            _ => None,
         }
     }
 
-    fn names_of(&self, host: &str) -> Vec<String> {
+    /// Returns a machine's own name, and that of the load balancer.
+    pub fn names_of(&self, host: &str) -> Vec<String> {
         let mut names = vec![host.to_owned()];
         names.extend(self.load_balancer.iter().map(|balancer| balancer.host.clone()));
         names.dedup();
         names
     }
 
-    /// Returns a certificate for a machine's own name and for that of the load balancer.
-    pub fn certificate_for(&self, host: &str) -> Result<Identity> {
+    /// Returns a machine's certificate, and the issuer from which it renews that, if it does.
+    pub fn certificate_for(&self, host: &str) -> Result<(Identity, Option<Secret>)> {
         let names = self.names_of(host);
-        match &self.certificates {
-            Certificates::Issued(authority) => authority.issue_for_node(&names),
+        if let Some(ca) = self.renewing_ca() {
+            let issuer = ca.issuer_for(&names, self.issuers)?;
+            let identity = ca.issue_for_node_through(&issuer, &names)?;
+            return Ok((identity, Some(self.issuers.mark(issuer))));
+        }
+        let identity = match &self.certificates {
+            Certificates::Issued(authority) => authority.issue_for_node(&names)?,
             Certificates::Own(own) => own.of_host(host, &names).with_context(|| {
                 format!("{host} needs another certificate, which you name with --certificates")
-            }),
-        }
+            })?,
+        };
+        Ok((identity, None))
     }
 
     fn remove(&mut self, option: Removed, arguments: &PrepareArguments) -> Result<()> {
@@ -277,6 +287,14 @@ impl Kit {
             Removed::S3Ca => clear(&mut buckets.ca, "s3-ca", arguments.s3_ca.is_some()),
             Removed::Transit => clear(&mut self.protocols.transit, "transit", arguments.transit),
             Removed::Kmip => clear(&mut self.protocols.kmip, "kmip", arguments.kmip),
+            Removed::RiskForgedNames => {
+                let is_given = arguments.issuers.risk_forged_names;
+                clear(&mut self.issuers.risks_forged_names, "risk-forged-names", is_given)
+            }
+            Removed::RiskForgedAddresses => {
+                let is_given = arguments.issuers.risk_forged_addresses;
+                clear(&mut self.issuers.risks_forged_addresses, "risk-forged-addresses", is_given)
+            }
         }
     }
 

@@ -11,9 +11,11 @@ mod arguments;
 mod authority;
 mod configuration;
 mod files;
+mod issuer_policy;
 mod kit;
 mod new_directory;
 mod own_certificates;
+mod refusing_clients;
 #[cfg(test)]
 mod renewal_tests;
 mod succession;
@@ -66,6 +68,7 @@ pub fn run(arguments: &PrepareArguments) -> Result<()> {
     }
     if arguments.drill.is_none() {
         warn(warnings(&kit));
+        warn(kit.issuers.warnings(kit.renewing_ca().is_some()));
         warn(arguments.replace.iter().copied().filter_map(warning_of_replacement));
     }
     print_line(&summary(&kit, release, arguments)?.join("\n"))?;
@@ -223,6 +226,7 @@ fn summary_to_json(kit: &Kit, release: &str, arguments: &PrepareArguments) -> Va
         "MinimumRelease": release,
         "Machines": Vec::from_iter(machines),
         "Profile": path(PROFILE),
+        "RefusingClients": refusing_clients::find(kit),
         "RecoveryKit": arguments.drill.is_none().then(|| path(KIT_FILE)),
     })
 }
@@ -251,6 +255,7 @@ fn summary(kit: &Kit, release: &str, arguments: &PrepareArguments) -> Result<Vec
     if arguments.drill.is_none() {
         lines.push(format!("  {}: keep a copy outside the site.", path(KIT_FILE)?));
         lines.push(renewal_summary(kit)?);
+        lines.extend(refusing_clients::summary(kit));
         lines.extend(arguments.renewal.further_steps());
     }
     lines.push(release_summary(release, arguments));

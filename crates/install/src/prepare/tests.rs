@@ -326,7 +326,7 @@ fn a_key_from_a_pfx_file_is_taken_and_a_ca_as_a_server_gets_a_sentence() {
 fn a_folder_with_a_certificate_that_cannot_serve_is_refused() {
     let laptop = Laptop::new();
     let kit = laptop.prepare_production();
-    let of_other_key = kit.certificate_for("a.example").unwrap().certificate;
+    let of_other_key = kit.certificate_for("a.example").unwrap().0.certificate;
     let mut expired = rcgen::CertificateParams::new(["a.example".to_owned()]).unwrap();
     expired.not_after = rcgen::date_time_ymd(2020, 1, 1);
     let expired = expired.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
@@ -425,7 +425,7 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
     let (kit, machine) = open_frozen("7e81e49");
     assert!(!kit.is_self_maintaining);
     assert!(!encrypted::Contents::needs_release_0_6(&kit));
-    assert!(kit.issuer_for("localhost").unwrap().is_none());
+    assert!(kit.certificate_for("localhost").unwrap().1.is_none());
     assert!(machine.issuer.is_none());
 }
 
@@ -433,7 +433,7 @@ fn the_kit_and_the_machine_secrets_of_release_0_5_open() {
 fn the_kit_and_the_machine_secrets_of_release_0_6_open() {
     let (kit, machine) = open_frozen("0d76c38");
     assert!(kit.is_self_maintaining);
-    assert!(kit.issuer_for("localhost").unwrap().is_some());
+    assert!(kit.certificate_for("localhost").unwrap().1.is_some());
     assert!(machine.issuer.is_some());
     assert_eq!(machine.machines, ["localhost"]);
 }

@@ -48,7 +48,7 @@ pub fn renew_if_expired(chain: &mut String, issuer: &str, ca: &str) -> Result<()
     // The file is in clear, so only a certificate that the kit's CA has signed may lend its names.
     let is_genuine = !old.names.is_empty() && verify_at(chain, ca, &old.names, old.expires).is_ok();
     if old.expires < now && issuer.certificate.is_valid_at(now) && is_genuine {
-        *chain = to_pem(&issuer.renew_for_node(&old, now)?);
+        *chain = to_pem(&issuer.renew_for_node(&old, now, now)?);
     }
     Ok(())
 }

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use keystead_crypto::CryptoError;
 use keystead_region::error::RegionError;
 
+use super::proof::Flaw;
+
 #[derive(Debug, thiserror::Error)]
 pub enum RenewalError {
     #[error("the renewal of operators' certificates is off; see `keystead operator renewal`")]
@@ -31,6 +33,8 @@ pub enum RenewalError {
     UnsupportedKey,
     #[error("the certificate could not be made: {0}")]
     Certificate(#[from] rcgen::Error),
+    #[error("the new certificate fails its check, because {0}")]
+    Unproved(#[from] Flaw),
     #[error(transparent)]
     Crypto(#[from] CryptoError),
     #[error(transparent)]

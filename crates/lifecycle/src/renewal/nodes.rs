@@ -4,9 +4,9 @@
 //! chain counts only while the installed one has the same key, names and root.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::{fs, io};
+use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use keystead_audit::{Event, Parameters};
 use keystead_background::{Next, Periodic, repeat};
 use keystead_net::certificate_facts::{CertificateFacts, KIT_NODE_CA, machine_time};
@@ -15,20 +15,19 @@ use keystead_net::validity::Validity;
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state::proto::NodeCertificate;
 use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::{NodeIssuer, WrappedCa};
+use keystead_state::{LOCAL_ISSUERS_VERSION, View};
 use keystead_types::UnixMillis;
-use zeroize::Zeroizing;
+use parking_lot::Mutex;
 
 use super::error::RenewalError;
-use super::rules::{Rounds, is_due, may_propose, operation, save};
-use super::signing::{SigningCa, to_pem};
+use super::node_issuers::{MachineIssuer, drop_from_state, follow_root_key, take_handover};
+use super::proof::{Flaw, check_fit, check_new, check_signature, is_damaged_copy, root_of};
+use super::renewed_file;
+use super::rules::{Rounds, is_due, lasts_too_long, may_propose, operation};
+use super::signing::SigningCa;
 use crate::cluster::Enrolment;
-
-const RENEWED_FILE: &str = "tls-renewed.crt";
-/// Has the issuer with its key, and then the machine's certificate, until the state has the issuer.
-const HANDOVER_FILE: &str = "tls-issuer.pem";
 
 type Chain = Vec<CertificateFacts>;
 
@@ -38,25 +37,31 @@ pub struct NodeRenewal {
     pub is_on: bool,
     /// The listeners that present `tls.certificate`.
     listeners: Vec<ServedChain>,
-    renewed: arc_swap::ArcSwap<Chain>,
-    is_saved: AtomicBool,
-    /// Whether the last round has found no issuer for a certificate from the kit.
-    lacks_issuer: AtomicBool,
+    /// Empty, or a chain whose signature is proved.
+    renewed: ArcSwap<Chain>,
+    /// What this process has last put into the state.
+    recorded: Mutex<Option<NodeCertificate>>,
+    status: Mutex<RenewalStatus>,
 }
 
-/// Leaves a machine's issuer where its node takes it from. Both texts are PEM.
-pub fn hand_over(data_dir: &Path, issuer: &str, certificate: &str) -> io::Result<()> {
-    let text = Zeroizing::new([issuer, certificate].join("\n"));
-    fs::create_dir_all(data_dir)?;
-    keystead_atomic_file::replace(&data_dir.join(HANDOVER_FILE), text.as_bytes())?;
-    fs::File::open(data_dir)?.sync_all()
+/// What the last rounds have found.
+#[derive(Clone, Default)]
+pub struct RenewalStatus {
+    /// The certificate of the node's issuer, which ends with the kit's CA.
+    pub issuer: Option<CertificateFacts>,
+    /// Whether the certificate is from the kit, and the node is sure that it has no issuer for it.
+    pub lacks_issuer: bool,
+    /// Why an issuer makes no certificate that passes the proof.
+    pub failure: Option<String>,
 }
 
 /// Returns the file whose chain a node presents: the installed one, or its renewal.
 pub fn served_file(installed: &Path, data_dir: &Path) -> PathBuf {
-    let file = data_dir.join(RENEWED_FILE);
-    let (old, new) = (CertificateFacts::from_file(installed), CertificateFacts::from_file(&file));
-    if supersedes(&new, &old, machine_time()) { file } else { installed.to_owned() }
+    let renewed = renewed_file::read(data_dir).unwrap_or_default();
+    if supersedes(&renewed, &CertificateFacts::from_file(installed), machine_time()) {
+        return renewed_file::path(data_dir);
+    }
+    installed.to_owned()
 }
 
 struct Renewer<'a> {
@@ -80,14 +85,14 @@ impl NodeRenewal {
     /// Presents an earlier renewal at once, so that a sealed node has it too. It does so even if
     /// renewal is off by now, because the installed certificate may have expired long ago.
     pub fn start(data_dir: &Path, is_on: bool, listeners: Vec<ServedChain>) -> Self {
-        let renewed = CertificateFacts::from_file(&data_dir.join(RENEWED_FILE));
+        let renewed = renewed_file::read(data_dir).inspect_err(|flaw| warn_of_damage(*flaw));
         let renewal = Self {
             data_dir: data_dir.to_owned(),
             is_on,
             listeners,
-            renewed: arc_swap::ArcSwap::from_pointee(renewed),
-            is_saved: AtomicBool::new(true),
-            lacks_issuer: AtomicBool::new(false),
+            renewed: ArcSwap::from_pointee(renewed.unwrap_or_default()),
+            recorded: Mutex::default(),
+            status: Mutex::default(),
         };
         renewal.present(machine_time());
         renewal
@@ -104,24 +109,16 @@ impl NodeRenewal {
         let is_renewal = !served.is_ca
             && self.file() == Some(served.file.as_path())
             && period == Some((served.begins, served.expires));
-        is_renewal.then(|| self.data_dir.join(RENEWED_FILE))
+        is_renewal.then(|| renewed_file::path(&self.data_dir))
     }
 
     /// Returns the machine's name, if its certificate comes from a recovery kit.
     pub fn prepared_host(&self) -> Option<String> {
-        let installed = self.installed();
-        let own = installed.first().filter(|_| is_from_kit(&installed))?;
-        own.names.first().cloned()
+        host_of(&self.installed()).map(str::to_owned)
     }
 
-    /// A node learns when its CA ends from its issuer, which ends with that CA.
-    pub fn end_of_ca(&self, view: &View) -> Option<UnixMillis> {
-        let issuer = find_issuer(view, &self.installed())?;
-        Some(CertificateFacts::parse(&issuer.certificate)?.expires)
-    }
-
-    pub fn lacks_issuer(&self) -> bool {
-        self.lacks_issuer.load(Ordering::Relaxed)
+    pub fn status(&self) -> RenewalStatus {
+        self.status.lock().clone()
     }
 
     pub async fn run(&self, region: &RegionServer, enrolment: &Enrolment) {
@@ -133,41 +130,68 @@ impl NodeRenewal {
         region: &RegionServer,
         now: UnixMillis,
     ) -> Result<(), RenewalError> {
+        let installed = self.installed();
+        let Some(host) = host_of(&installed) else {
+            *self.status.lock() = RenewalStatus::default();
+            return Ok(());
+        };
+        let can_propose = may_propose(&region.view()) && region.node().leader().is_some();
+        // A damaged handover must not stop the renewal from an earlier issuer.
+        let taken = if can_propose { take_handover(region, &self.data_dir).await } else { Ok(()) };
+        let issuer = MachineIssuer::find(region, &self.data_dir, &installed).await;
+        self.status.lock().issuer = issuer.as_ref().map(|issuer| issuer.ca.certificate.clone());
+        if let Some(issuer) = &issuer {
+            self.discard_if_damaged(&issuer.ca.certificate);
+        }
+        self.adopt_recorded(&region.view(), host, &installed);
         let served = self.present(now);
-        if !is_from_kit(&served) || !may_propose(&region.view()) || region.node().leader().is_none()
-        {
+        if !can_propose {
             return Ok(());
         }
-        // A damaged handover must not stop the renewal from an earlier issuer.
-        let taken = self.take_handover(region).await;
-        let issuer = find_issuer(&region.view(), &served);
-        let is_pending = matches!(taken, Err(RenewalError::NotCommitted(_)));
-        self.lacks_issuer.store(issuer.is_none() && !is_pending, Ordering::Relaxed);
-        if let (true, Some(issuer), Some(own)) = (self.is_on, &issuer, served.first()) {
-            self.renew_if_due(region, issuer, own, now).await?;
-        }
-        if !self.is_saved.load(Ordering::Relaxed) {
-            let text = to_pem(&self.renewed.load());
-            save(self.data_dir.join(RENEWED_FILE), text.into_bytes()).await?;
-            self.is_saved.store(true, Ordering::Relaxed);
-        }
-        taken
+
+        let renewed = match &issuer {
+            Some(issuer) if self.is_on && self.is_needed(region, &issuer.ca, &served, now) => {
+                self.renew(region, &issuer.ca, &served, now).await
+            }
+            _ => Ok(()),
+        };
+        self.report(issuer.is_some(), &taken, &renewed);
+        let saved = self.save(&installed).await;
+        let tidied = match &issuer {
+            Some(issuer) if issuer.is_local => self.tend_local_issuer(region, host, now).await,
+            _ => Ok(()),
+        };
+        renewed.and(saved).and(taken).and(tidied)
     }
 
-    async fn renew_if_due(
+    fn is_needed(
         &self,
         region: &RegionServer,
-        issuer: &WrappedCa,
-        own: &CertificateFacts,
+        issuer: &SigningCa,
+        served: &[CertificateFacts],
+        now: UnixMillis,
+    ) -> bool {
+        let Some(own) = served.first() else { return false };
+        let ca = &issuer.certificate;
+        // A clock that is behind must neither shorten a certificate nor bring an expired one back.
+        let latest = now.max(region.view().certain_clock());
+        // A clock that was ahead has made such a renewal.
+        let is_too_long =
+            self.renewed.load().first() == Some(own) && lasts_too_long(own.expires, latest);
+        let can_last_longer = is_due(own, latest) && own.expires < ca.expires;
+        ca.is_valid_at(now) && (now < own.begins || is_too_long || can_last_longer)
+    }
+
+    async fn renew(
+        &self,
+        region: &RegionServer,
+        issuer: &SigningCa,
+        served: &[CertificateFacts],
         now: UnixMillis,
     ) -> Result<(), RenewalError> {
-        let ca = CertificateFacts::parse(&issuer.certificate).ok_or(RenewalError::DamagedIssuer)?;
-        // A certificate from the future was made while the clock was ahead.
-        let is_needed = now < own.begins || (is_due(own, now) && own.expires < ca.expires);
-        if !is_needed || !ca.is_valid_at(now) {
-            return Ok(());
-        }
-        let chain = SigningCa::decrypt(region, issuer)?.renew_for_node(own, now)?;
+        let own = served.first().ok_or(Flaw::Shape)?;
+        let chain = issuer.renew_for_node(own, now, region.view().certain_clock())?;
+        check_new(&chain, served, now)?;
         let expires = chain.first().map(|new| new.expires.to_string());
         let details = Parameters::new().text_list("names", &own.names).text("expires", &expires);
         let event = Event::of_node("RenewNodeCertificate", region.name(), clock::now(), details);
@@ -175,39 +199,93 @@ impl NodeRenewal {
         region.replicate(event).await.map_err(RegionError::from)?;
         // Memory comes before the disk, so that a full disk does not keep clients out.
         self.renewed.store(chain.into());
-        self.is_saved.store(false, Ordering::Relaxed);
         self.present(now);
         tracing::info!(expires = expires.as_deref(), "TLS certificate renewed");
         Ok(())
     }
 
-    async fn take_handover(&self, region: &RegionServer) -> Result<(), RenewalError> {
-        let path = self.data_dir.join(HANDOVER_FILE);
-        let failed = |cause| RenewalError::Io { path: path.clone(), cause };
-        let text = match tokio::fs::read(&path).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            read => Zeroizing::new(read.map_err(failed)?),
-        };
-        let issuer = SigningCa::from_pem(&text)?;
-        let own = CertificateFacts::from_pem(&text).into_iter().nth(1);
-        let new = NodeIssuer {
-            root: issuer.certificate.issuer.clone(),
-            names: own.ok_or(RenewalError::DamagedIssuer)?.names,
-            ca: Some(issuer.encrypt(region)?),
-        };
-        let is_known = region.view().operators().renewal().node_issuers.iter().any(|old| {
-            let certificate = old.ca.as_ref().map(|ca| ca.certificate.as_slice());
-            old.names == new.names && certificate == Some(&issuer.certificate.der[..])
+    /// A lost majority and a full disk have conditions of their own, so they are no failure here.
+    fn report(
+        &self,
+        has_issuer: bool,
+        taken: &Result<(), RenewalError>,
+        renewed: &Result<(), RenewalError>,
+    ) {
+        let is_pending = matches!(taken, Err(RenewalError::NotCommitted(_)));
+        let mut errors = [renewed, taken].into_iter().filter_map(|result| result.as_ref().err());
+        let failure = errors.find(|error| {
+            !matches!(error, RenewalError::NotCommitted(_) | RenewalError::Io { .. })
         });
-        if !is_known {
-            region.propose_system_checked(operation(Change::AddNodeIssuer(new))).await?;
+        let mut status = self.status.lock();
+        status.lacks_issuer = !has_issuer && !is_pending;
+        status.failure = failure.map(ToString::to_string);
+    }
+
+    async fn save(&self, installed: &[CertificateFacts]) -> Result<(), RenewalError> {
+        let renewed = self.renewed.load_full();
+        if check_fit(&renewed, installed).is_err() {
+            return Ok(());
         }
-        // Another installation may have replaced the file meanwhile.
-        let present = Zeroizing::new(tokio::fs::read(&path).await.map_err(failed)?);
-        if present == text {
-            tokio::fs::remove_file(&path).await.map_err(failed)?;
+        renewed_file::keep(&self.data_dir, &renewed).await
+    }
+
+    /// The state gets the machine's public chain, and loses its issuers.
+    async fn tend_local_issuer(
+        &self,
+        region: &RegionServer,
+        host: &str,
+        now: UnixMillis,
+    ) -> Result<(), RenewalError> {
+        if region.view().cluster_version() >= LOCAL_ISSUERS_VERSION {
+            self.record(region, host, &self.present(now)).await?;
+            drop_from_state(region, host).await?;
         }
+        follow_root_key(region, &self.data_dir).await
+    }
+
+    async fn record(
+        &self,
+        region: &RegionServer,
+        host: &str,
+        served: &[CertificateFacts],
+    ) -> Result<(), RenewalError> {
+        let chain = served.iter().map(|one| one.der.to_vec()).collect();
+        let new = NodeCertificate { host: host.to_owned(), chain };
+        // Two machines with one name must not take turns in replacing the record.
+        let was_recorded = self.recorded.lock().as_ref() == Some(&new);
+        if was_recorded || region.view().operators().renewal().node_certificates.contains(&new) {
+            return Ok(());
+        }
+        let change = Change::RecordNodeCertificate(new.clone());
+        region.propose_system_checked(operation(change)).await?;
+        *self.recorded.lock() = Some(new);
         Ok(())
+    }
+
+    /// A machine that has lost its data directory has no issuer, and its installed certificate may
+    /// have expired. Its last renewal serves until somebody installs a folder.
+    fn adopt_recorded(&self, view: &View, host: &str, installed: &[CertificateFacts]) {
+        if check_fit(&self.renewed.load(), installed).is_ok() {
+            return;
+        }
+        let mut all = view.operators().renewal().node_certificates.iter();
+        let Some(recorded) = all.find(|one| one.host == host) else { return };
+        let chain = recorded.chain.iter().filter_map(|der| CertificateFacts::parse(der));
+        let chain = Vec::from_iter(chain);
+        if chain != installed
+            && check_fit(&chain, installed).is_ok()
+            && check_signature(&chain).is_ok()
+        {
+            self.renewed.store(chain.into());
+        }
+    }
+
+    /// A file of 0.6.0 has no checksum, so damage to its issuer shows only beside the genuine one.
+    fn discard_if_damaged(&self, genuine: &CertificateFacts) {
+        if self.renewed.load().get(1).is_some_and(|issuer| is_damaged_copy(issuer, genuine)) {
+            warn_of_damage(Flaw::Issuer);
+            self.renewed.store(Arc::default());
+        }
     }
 
     fn installed(&self) -> Chain {
@@ -216,7 +294,8 @@ impl NodeRenewal {
 
     /// Lets the listeners present the better of the two chains, and returns it.
     pub(super) fn present(&self, now: UnixMillis) -> Chain {
-        let (installed, renewed) = (self.installed(), self.renewed.load_full());
+        let installed = self.installed();
+        let renewed = self.renewed.load_full();
         let better: &Chain =
             if supersedes(&renewed, &installed, now) { &renewed } else { &installed };
         for listener in &self.listeners {
@@ -226,12 +305,13 @@ impl NodeRenewal {
     }
 }
 
-fn root_of(chain: &[CertificateFacts]) -> &str {
-    chain.last().map_or("", |last| last.issuer.as_str())
+fn warn_of_damage(flaw: Flaw) {
+    tracing::warn!(%flaw, "the renewed TLS certificate is damaged, and is not used");
 }
 
-fn is_from_kit(chain: &[CertificateFacts]) -> bool {
-    root_of(chain).starts_with(KIT_NODE_CA)
+fn host_of(installed: &[CertificateFacts]) -> Option<&str> {
+    let own = installed.first().filter(|_| root_of(installed).starts_with(KIT_NODE_CA))?;
+    own.names.first().map(String::as_str)
 }
 
 fn supersedes(
@@ -239,15 +319,7 @@ fn supersedes(
     installed: &[CertificateFacts],
     now: UnixMillis,
 ) -> bool {
-    let ([new, _issuer], [old, ..]) = (renewed, installed) else { return false };
-    new.public_key == old.public_key
-        && new.names == old.names
-        && root_of(renewed) == root_of(installed)
-        && (new.is_valid_at(now), new.expires) > (old.is_valid_at(now), old.expires)
-}
-
-fn find_issuer(view: &View, chain: &[CertificateFacts]) -> Option<WrappedCa> {
-    let (own, root) = (chain.first()?, root_of(chain));
-    let mut issuers = view.operators().renewal().node_issuers.iter();
-    issuers.find(|issuer| issuer.root == root && issuer.names == own.names)?.ca.clone()
+    let rank =
+        |chain: &[CertificateFacts]| chain.first().map(|own| (own.is_valid_at(now), own.expires));
+    check_fit(renewed, installed).is_ok() && rank(renewed) > rank(installed)
 }

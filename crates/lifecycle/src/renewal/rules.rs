@@ -17,7 +17,9 @@ pub(super) const LIFETIME_MS: u64 = 365 * UnixMillis::DAY_MS;
 /// Renewal comes early, so that a cluster can be off, or an operator away, for most of a year.
 const RENEW_AFTER_MS: u64 = 30 * UnixMillis::DAY_MS;
 /// Members tolerate this difference between their clocks, so their certificates must too.
-pub(super) const CLOCK_SKEW_MS: u64 = UnixMillis::DAY_MS;
+const CLOCK_SKEW_MS: u64 = UnixMillis::DAY_MS;
+/// With a year's lifetime, this stays below the 825 days that Apple's systems allow a server's certificate.
+const MAX_BACKDATING_MS: u64 = 455 * UnixMillis::DAY_MS;
 /// Timers do not follow a jump of the clock, so the loops read the clock this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,6 +30,15 @@ pub fn is_due(certificate: &CertificateFacts, now: UnixMillis) -> bool {
 /// Whether a renewal with this end was made by a clock that was ahead of `now`.
 pub fn lasts_too_long(end: UnixMillis, now: UnixMillis) -> bool {
     end > now.plus(LIFETIME_MS + CLOCK_SKEW_MS)
+}
+
+/// Returns when the renewal of a node's certificate begins. The clock may be ahead, so the old beginning
+/// stays. It moves on only if it is long ago, and never past the time at which `old` was made.
+pub(super) fn beginning_after(old: &CertificateFacts, now: UnixMillis) -> UnixMillis {
+    let long_ago = now.0.saturating_sub(MAX_BACKDATING_MS);
+    let before_old_was_made = old.expires.0.saturating_sub(LIFETIME_MS + CLOCK_SKEW_MS);
+    let kept = old.begins.0.max(long_ago.min(before_old_was_made));
+    UnixMillis(kept.min(now.0.saturating_sub(CLOCK_SKEW_MS)))
 }
 
 /// Whether this is a drill, or comes from a restore that has left its original in service.

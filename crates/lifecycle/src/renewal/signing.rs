@@ -1,22 +1,24 @@
 //! A CA with its private key, which signs the renewal of a certificate.
 
+use std::net::IpAddr;
+
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::random;
-use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER};
+use keystead_net::certificate_facts::{CertificateFacts, NODE_SUBJECT, OPERATOR_ISSUER};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::WrappedCa;
 use keystead_types::{UnixMillis, lower_hex};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PublicKeyData, SanType,
-    SerialNumber, SignatureAlgorithm,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384,
+    PublicKeyData, SanType, SerialNumber, SignatureAlgorithm,
 };
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use rustls_pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
 use super::error::RenewalError;
-use super::rules::{CLOCK_SKEW_MS, LIFETIME_MS};
+use super::rules::{LIFETIME_MS, beginning_after};
 use crate::cluster::certificate_to_pem;
 
 /// The associated data of an encrypted key. It must not be a valid access key id.
@@ -55,15 +57,23 @@ impl SigningCa {
         Ok(Self { certificate: facts_of(&stored.certificate)?, key })
     }
 
-    /// Returns the new certificate of a node, followed by that of this CA.
+    /// Returns the new certificate of a node, followed by that of this CA. In case the machine's
+    /// clock is behind, it lasts a year from the later of `now` and `cluster_time`.
     pub fn renew_for_node(
         &self,
         old: &CertificateFacts,
         now: UnixMillis,
+        cluster_time: UnixMillis,
     ) -> Result<Vec<CertificateFacts>, RenewalError> {
         let mut new = parameters_like(old, ExtendedKeyUsagePurpose::ServerAuth)?;
-        new.not_before = UnixMillis(now.0.saturating_sub(CLOCK_SKEW_MS)).to_utc();
-        new.not_after = now.plus(LIFETIME_MS).min(self.certificate.expires).to_utc();
+        // Without a DNS name, GnuTLS checks the common name against the issuer's limits.
+        if old.names.iter().all(|name| name.parse::<IpAddr>().is_ok()) {
+            new.distinguished_name = DistinguishedName::new();
+            new.distinguished_name.push(DnType::OrganizationName, NODE_SUBJECT);
+        }
+        let end = now.max(cluster_time).plus(LIFETIME_MS);
+        new.not_before = beginning_after(old, now).to_utc();
+        new.not_after = end.min(self.certificate.expires).to_utc();
         Ok(vec![self.sign(&new, old)?, self.certificate.clone()])
     }
 

@@ -1,4 +1,4 @@
-//! Renews certificates on a node in memory. The tests choose the time that the machine shows.
+//! Renews operators' certificates on a node in memory. The tests choose the time that the machine shows.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use keystead_crypto::seal::Seal;
 use keystead_net::certificate_facts::{CertificateFacts, machine_time};
-use keystead_net::tls::TlsIdentity;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::change_renewal::Change;
 use keystead_state::proto::command::Operation;
@@ -22,7 +21,7 @@ use crate::cluster::start_ca_rotation;
 
 const READER: &str = "urn:keystead:reader";
 
-async fn region() -> Arc<RegionServer> {
+pub(super) async fn region() -> Arc<RegionServer> {
     let (name, seals) = ("eu-west-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     Arc::new(setup.open_or_initialise().await.unwrap())
@@ -30,30 +29,30 @@ async fn region() -> Arc<RegionServer> {
 
 /// Counts days from the start of a test.
 #[derive(Clone, Copy)]
-struct Calendar(UnixMillis);
+pub(super) struct Calendar(pub UnixMillis);
 
 impl Calendar {
-    fn day(self, number: u64) -> UnixMillis {
+    pub fn day(self, number: u64) -> UnixMillis {
         self.0.plus(number * UnixMillis::DAY_MS)
     }
 }
 
-struct TestCa {
-    calendar: Calendar,
-    key: KeyPair,
-    facts: CertificateFacts,
-    pem: String,
+pub(super) struct TestCa {
+    pub calendar: Calendar,
+    pub key: KeyPair,
+    pub facts: CertificateFacts,
+    pub pem: String,
 }
 
 impl TestCa {
-    fn new(name: &str, calendar: Calendar, last_day: u64) -> Self {
+    pub fn new(name: &str, calendar: Calendar, last_day: u64) -> Self {
         let (mut parameters, key) = (ca_parameters(name), KeyPair::generate().unwrap());
         parameters.not_after = calendar.day(last_day).to_utc();
         let made = parameters.self_signed(&key).unwrap();
         Self { calendar, key, facts: CertificateFacts::parse(made.der()).unwrap(), pem: made.pem() }
     }
 
-    fn issue(&self, name: &str, key: &KeyPair, last_day: u64) -> CertificateFacts {
+    pub fn issue(&self, name: &str, key: &KeyPair, last_day: u64) -> CertificateFacts {
         let mut leaf = CertificateParams::new([name.to_owned()]).unwrap();
         if name == "reader" {
             leaf.subject_alt_names.push(SanType::URI(READER.try_into().unwrap()));
@@ -63,23 +62,6 @@ impl TestCa {
         let issuer = Issuer::new(ca_parameters(&self.facts.subject), &self.key);
         CertificateFacts::parse(leaf.signed_by(key, &issuer).unwrap().der()).unwrap()
     }
-}
-
-#[test]
-fn a_renewal_fits_the_private_key_or_is_refused() {
-    let (now, folder) = (machine_time(), tempfile::tempdir().unwrap());
-    let ca = TestCa::new("Keystead node CA 1", Calendar(now), 3650);
-    let issuer = format!("{}{}", ca.pem, ca.key.serialize_pem());
-    let issuer = SigningCa::from_pem(issuer.as_bytes()).unwrap();
-    let renew = |key: &KeyPair| issuer.renew_for_node(&ca.issue("a.example", key, 10), now);
-    for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
-        let key = KeyPair::generate_for(algorithm).unwrap();
-        let (chain, file) = (renew(&key).unwrap(), folder.path().join("tls.pem"));
-        fs::write(&file, format!("{}{}", to_pem(&chain), key.serialize_pem())).unwrap();
-        TlsIdentity::load(&file, &file, &[]).unwrap();
-    }
-    let other = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    assert!(matches!(renew(&other), Err(RenewalError::UnsupportedKey)));
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -325,59 +307,5 @@ async fn a_sealed_node_refuses_the_issuer_that_a_removed_member_knows() {
         let sealed = after_sealing(&trust, &region, folder.path()).await;
         assert_eq!(sealed.admits(&unrecorded, now), is_member);
         assert!(sealed.admits(&genuine, now));
-    }
-}
-
-#[tokio::test]
-async fn a_node_serves_a_valid_certificate_after_any_jump_of_its_clock() {
-    let (mut rng, calendar) = (fastrand::Rng::with_seed(1), Calendar(machine_time()));
-    let (region, folder) = (region().await, tempfile::tempdir().unwrap());
-    let (ca, key) =
-        (TestCa::new("Keystead node CA 1", calendar, 3650), KeyPair::generate().unwrap());
-    let start = |installed: &[CertificateFacts], is_on: bool| {
-        let file = folder.path().join("tls.pem");
-        fs::write(&file, format!("{}{}", to_pem(installed), key.serialize_pem())).unwrap();
-        let listener = TlsIdentity::load(&file, &file, &[]).unwrap().served_chain().unwrap();
-        (NodeRenewal::start(folder.path(), is_on, vec![listener.clone()]), listener)
-    };
-    let installed = [ca.issue("a.example", &key, 365)];
-    let (off, _) = start(&installed, false);
-    off.check(&region, calendar.day(0)).await.unwrap();
-    assert!(off.lacks_issuer());
-    let issuer = format!("{}{}", ca.pem, ca.key.serialize_pem());
-    hand_over(folder.path(), &issuer, &to_pem(&installed)).unwrap();
-    off.check(&region, calendar.day(300)).await.unwrap();
-    assert!(!off.lacks_issuer());
-    assert_eq!(
-        fs::read_dir(&folder).unwrap().count(),
-        1,
-        "the key is gone, and nothing is renewed"
-    );
-
-    for _ in 0..60 {
-        let ((node, listener), today) = (start(&installed, true), rng.u64(..5000));
-        let now = calendar.day(today);
-        node.check(&region, now).await.unwrap();
-        let served = listener.validities().remove(0);
-        assert!(served.expires <= ca.facts.expires, "day {today}");
-        if today <= 3650 {
-            let (least, most) = (calendar.day((today + 335).min(3650)), calendar.day(today + 366));
-            assert!(
-                served.begins <= now && (least..=most).contains(&served.expires),
-                "day {today}"
-            );
-            let file = node.renewed_file_of(&served).unwrap_or_else(|| served.file.clone());
-            assert_eq!(CertificateFacts::from_file(&file)[0].expires, served.expires);
-            let (sealed, _) = start(&installed, true);
-            assert_eq!(sealed.present(now)[0].expires, served.expires);
-        }
-    }
-
-    let others = ["Company", "Keystead node CA 2"].map(|name| TestCa::new(name, calendar, 3650));
-    for (signer, name) in [(&others[0], "a.example"), (&others[1], "a.example"), (&ca, "b.example")]
-    {
-        let (node, listener) = start(&[signer.issue(name, &key, 10)], true);
-        node.check(&region, calendar.day(400)).await.unwrap();
-        assert_eq!(listener.validities()[0].expires, calendar.day(10), "it was replaced");
     }
 }

@@ -1,6 +1,7 @@
 //! The commands that renew the certificates of nodes and operators. ADR 17 has the reasons.
 
 use super::{OpResult, done};
+use crate::cluster_versions::{LOCAL_ISSUERS_VERSION, RENEWAL_VERSION};
 use crate::proto::change_renewal::Change;
 use crate::proto::{
     ChangeRenewal, OperatorExpiry, OperatorRenewal, OperatorsRecord, Reason, RenewOperator,
@@ -9,18 +10,35 @@ use crate::proto::{
 use crate::transition::Transition;
 use crate::view::View;
 
-const MAX_NODE_ISSUERS: usize = 128;
+const MAX_MACHINES: usize = 128;
 const MAX_EXPIRIES: usize = 1000;
 const MAX_RENEWED: usize = 2048;
 /// One operator cannot take the room of the others.
 const MAX_RENEWED_PER_NAME: usize = 64;
+
+pub(super) fn required_version(op: &ChangeRenewal) -> u32 {
+    match op.change {
+        Some(Change::RecordNodeCertificate(_) | Change::DropNodeIssuers(_)) => {
+            LOCAL_ISSUERS_VERSION
+        }
+        _ => RENEWAL_VERSION,
+    }
+}
 
 pub(super) fn change(next: &mut Transition<'_>, op: &ChangeRenewal) -> OpResult {
     let mut record = next.view.operators.renewal().clone();
     match op.change.as_ref().ok_or(Reason::Malformed)? {
         Change::AddNodeIssuer(new) => {
             record.node_issuers.retain(|old| old.root != new.root || old.names != new.names);
-            push_within(&mut record.node_issuers, new.clone(), MAX_NODE_ISSUERS);
+            push_within(&mut record.node_issuers, new.clone(), MAX_MACHINES);
+        }
+        Change::DropNodeIssuers(dropped) => {
+            let is_dropped = |host: &String| dropped.hosts.contains(host);
+            record.node_issuers.retain(|old| !old.names.first().is_some_and(is_dropped));
+        }
+        Change::RecordNodeCertificate(new) => {
+            record.node_certificates.retain(|old| old.host != new.host);
+            push_within(&mut record.node_certificates, new.clone(), MAX_MACHINES);
         }
         Change::SetOperatorRenewal(true) => record.set_operator_renewal(OperatorRenewal::On),
         Change::SetOperatorRenewal(false) => {

@@ -4,15 +4,15 @@ use keystead_crypto::seal::passphrase;
 use keystead_policy::{Document, Kind, NamedPrincipal};
 use keystead_types::KeySpec;
 
+use super::renewal;
 use crate::cluster_versions::{
     ACKNOWLEDGED_GAPS_VERSION, AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CA_ROTATION_VERSION,
     CLOCK_LEAP_VERSION, CONCURRENT_TAGS_VERSION, CREDENTIALS_VERSION, DRILL_VERSION,
     FAILOVER_VERSION, FIRST_VERSION, IAM_CONDITIONS_VERSION, IAM_LAST_USED_VERSION,
     KEY_STORES_VERSION, LINEAGE_VERSION, NAMED_KEYS_VERSION, OPERATORS_VERSION, PBKDF2_VERSION,
-    PEER_ENDPOINTS_VERSION, PEOPLE_VERSION, RENEWAL_VERSION, REPEATED_REVOCATIONS_VERSION,
-    RETIRED_MATERIAL_VERSION, SALVAGE_VERSION, SALVAGED_NAMES_VERSION, SETUP_VERSION,
-    SPARING_VERSION, STORED_KEYS_VERSION, STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION,
-    VAULT_MATERIAL_VERSION,
+    PEER_ENDPOINTS_VERSION, PEOPLE_VERSION, REPEATED_REVOCATIONS_VERSION, RETIRED_MATERIAL_VERSION,
+    SALVAGE_VERSION, SALVAGED_NAMES_VERSION, SETUP_VERSION, SPARING_VERSION, STORED_KEYS_VERSION,
+    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION, VAULT_MATERIAL_VERSION,
 };
 use crate::model::aws_policies::{SECURITY_AUDIT, SECURITY_AUDIT_VERSION};
 use crate::proto::command::Operation;
@@ -68,7 +68,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         | Operation::Approve(_)
         | Operation::UseApproval(_)
         | Operation::CancelApproval(_) => OPERATORS_VERSION,
-        Operation::ChangeRenewal(_) => RENEWAL_VERSION,
+        Operation::ChangeRenewal(op) => renewal::required_version(op),
         Operation::RevokeCredentials(_) | Operation::ReadmitPerson(_) => CREDENTIALS_VERSION,
         Operation::RecordKeyUses(op)
             if op.identities.iter().any(|used| used.certificate.is_some()) =>

@@ -1,10 +1,12 @@
 //! What keeps certificates from renewing themselves, and the operators whose certificates end.
 
+use std::collections::BTreeSet;
+
 use keystead_health::{Condition, Finding, NOTICE_MS, Place, Severity};
 use keystead_lifecycle::renewal::is_copy;
 use keystead_net::certificate_facts::KIT_OPERATOR_CA;
-use keystead_state::RENEWAL_VERSION;
 use keystead_state::proto::{OperatorExpiry, OperatorRenewal};
+use keystead_state::{LOCAL_ISSUERS_VERSION, RENEWAL_VERSION};
 use keystead_types::UnixMillis;
 
 use crate::health::facts::Facts;
@@ -22,6 +24,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     }
     if facts.view.cluster_version() >= RENEWAL_VERSION {
         found.extend(node_cannot_renew(facts));
+        found.extend(issuers_of_earlier_release(facts));
         found.extend(operators_cannot_renew(facts));
     }
     let operators = facts.view.operators();
@@ -38,18 +41,69 @@ fn node_cannot_renew(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::new(
             Condition::NodeRenewalOff,
             "The setting tls.renew is off, so a person must renew the certificate each year.",
-            "Write new folders with `keystead cluster prepare --auto-renew`, install them, and \
-             restart one node at a time.",
+            "Write new folders with `keystead cluster prepare --auto-renew --local-issuers`, \
+             install them, and restart one node at a time.",
         ));
     }
-    let finding = Finding::new(
-        Condition::NodeIssuerMissing,
-        format!("The cluster has no issuer for {host}, so the node cannot renew its certificate."),
-        "Install a new folder from the recovery kit.",
-    );
-    renewal
-        .lacks_issuer()
-        .then(|| with_folders(finding, &host, " --auto-renew", &[host.as_str()], facts.now))
+    let status = renewal.status();
+    let finding = if let Some(failure) = &status.failure {
+        Finding::new(
+            Condition::NodeRenewalFails,
+            format!("An issuer for {host} does not work, and the node keeps its certificate."),
+            "Install a new folder from the recovery kit.",
+        )
+        .with_reason(failure)
+    } else if status.lacks_issuer {
+        Finding::new(
+            Condition::NodeIssuerMissing,
+            format!("The node has no issuer for {host}, so it cannot renew its certificate."),
+            "Install a new folder from the recovery kit. A machine that has lost its data directory \
+             needs that too.",
+        )
+    } else {
+        return None;
+    };
+    Some(with_folders(finding, &host, " --auto-renew", &[host.as_str()], facts.now))
+}
+
+/// Returns the advice for the issuers of 0.6.0. One round of installations follows all of it.
+fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
+    let renewal = facts.readiness.certificates.renewal.as_ref().filter(|renewal| renewal.is_on);
+    let Some(issuer) = renewal.and_then(|renewal| renewal.status().issuer) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    if issuer.name_constraints.is_some_and(|limits| limits.precede_basic_constraints) {
+        found.push(Finding::new(
+            Condition::NodeIssuerOutdated,
+            "The node's issuer is from 0.6.0, and wolfSSL refuses the certificates that it renews.",
+            "Install new folders, without a restart. Clients keep their ca.pem. First read which \
+             clients `keystead cluster prepare` names, because they fail from the installation on.",
+        ));
+    }
+    let can_be_local = facts.view.cluster_version() >= LOCAL_ISSUERS_VERSION;
+    let stored = &facts.view.operators().renewal().node_issuers;
+    let hosts = BTreeSet::from_iter(stored.iter().filter_map(|one| one.names.first().cloned()));
+    if can_be_local && !hosts.is_empty() {
+        let hosts = Vec::from_iter(hosts).join(", ");
+        found.push(Finding::new(
+            Condition::IssuersInBackups,
+            format!(
+                "The state has the issuers of {hosts}. Whoever opens a backup or any member's disk \
+                 can pose as these machines."
+            ),
+            "Install new folders, without a restart, and keep the new kit. Clients keep their \
+             ca.pem. The issuers in earlier backups stay valid until the CA has a successor.",
+        ));
+    }
+    let option = if can_be_local { " --local-issuers" } else { "" };
+    let members = member_names(facts);
+    let with_steps = |finding| with_folders(finding, "issuers", option, &members, facts.now);
+    found.into_iter().map(with_steps).collect()
+}
+
+fn member_names<'a>(facts: &Facts<'a>) -> Vec<&'a str> {
+    facts.status.members.iter().map(|one| one.member.name.as_str()).collect()
 }
 
 fn operators_cannot_renew(facts: &Facts<'_>) -> Option<Finding> {
@@ -117,7 +171,8 @@ fn kit_ca_expires(facts: &Facts<'_>) -> Option<Finding> {
     let (certificates, now) = (&facts.readiness.certificates, facts.now);
     let is_near = |end: &UnixMillis| *end <= now.plus(CA_NOTICE_MS);
     let of_operators = end_of_operator_ca(facts).filter(is_near);
-    let of_nodes = certificates.renewal.as_ref().and_then(|it| it.end_of_ca(facts.view));
+    // A node learns when its CA ends from its issuer, which ends with that CA.
+    let of_nodes = certificates.renewal.as_ref().and_then(|it| Some(it.status().issuer?.expires));
     let end = of_nodes.filter(is_near).into_iter().chain(of_operators).min()?;
     let has_successor = certificates.has_successor_ca && of_operators.is_none();
     let (step, next) = if has_successor {
@@ -135,7 +190,7 @@ fn kit_ca_expires(facts: &Facts<'_>) -> Option<Finding> {
     };
     let cause = format!("A CA of the recovery kit ends at {end}, and so do its certificates.");
     let finding = Finding::new(Condition::KitCaExpires, cause, next).with_deadline(end, now);
-    let hosts = Vec::from_iter(facts.status.members.iter().map(|one| one.member.name.as_str()));
+    let hosts = member_names(facts);
     let (purpose, option) = (format!("successor-{step}"), format!(" --successor {step}"));
     let finding = with_folders(finding, &purpose, &option, &hosts, now);
     if has_successor || finding.commands.is_empty() {
