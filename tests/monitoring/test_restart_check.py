@@ -126,6 +126,7 @@ def test_the_only_node_finds_its_damage_within_a_day_and_its_memory_brings_the_k
         assert node.stop() == 0
         done = recover_as_proposed(node, "--from", saved)
         assert done.returncode == 0, done.stdout + done.stderr
+        clock.unlink()
         assert node.start().client().decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
 
 
