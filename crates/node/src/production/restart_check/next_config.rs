@@ -106,9 +106,10 @@ fn check_directories(config: &Config) -> Result<()> {
     let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
     checked.transpose().context("open the audit trail")?;
     if let Some(file) = config.audit.regular_file() {
-        let folder = file.parent().filter(|_| !file.exists());
-        let folder = folder.map(|it| if it.as_os_str().is_empty() { Path::new(".") } else { it });
-        let opened = access(folder.unwrap_or(file), Access::WRITE_OK);
+        let opened = match std::path::absolute(file)?.parent() {
+            Some(folder) if !file.exists() => check_writable(folder),
+            _ => access(file, Access::WRITE_OK).map_err(Into::into),
+        };
         opened.with_context(|| format!("open the audit file {}", file.display()))?;
     }
     Ok(())
