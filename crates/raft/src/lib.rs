@@ -48,7 +48,6 @@ mod proto_codec;
 mod reads;
 mod requests;
 mod root_key_rotation;
-#[cfg(feature = "testkit")]
 mod runtime;
 mod snapshot_data;
 mod status;
@@ -88,7 +87,6 @@ pub use requests::{
     AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
     MembershipStatus, NextRootKey, NotLeader, ProposeError, Unavailable,
 };
-#[cfg(feature = "testkit")]
 pub use runtime::{SeedableRuntime, seed_openraft_rng};
 pub use snapshot_data::{IncomingSnapshot, SnapshotData};
 pub use status::{MemberStatus, Role, Status};

@@ -8,12 +8,6 @@ use openraft::type_config::alias;
 use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-#[cfg(not(feature = "testkit"))]
-type Runtime = openraft::impls::TokioRuntime;
-
-#[cfg(feature = "testkit")]
-type Runtime = crate::runtime::SeedableRuntime;
-
 openraft::declare_raft_types!(
     /// The types that this crate uses with openraft.
     pub TypeConfig:
@@ -21,7 +15,7 @@ openraft::declare_raft_types!(
         R = EntryOutcome,
         NodeId = u64,
         Node = crate::membership::member::Member,
-        AsyncRuntime = Runtime,
+        AsyncRuntime = crate::runtime::SeedableRuntime,
 );
 
 /// A log id: the leader's term and node, and the index.
