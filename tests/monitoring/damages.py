@@ -132,6 +132,7 @@ def setting(node: Member, draw: random.Random) -> Damage:
             ('/audit.json"', '/keystead.toml/audit.json"', "audit"),
             ('operations = "127.0.0.1:', 'operations = "192.0.2.1:', "192.0.2.1"),
             (f':{node.ports["regions"]}"', f':{node.ports["clients"]}"', "address"),
+            (f'127.0.0.1:{node.ports["operations"]}', f'0.0.0.0:{node.ports["peers"]}', "address"),
             ("peers = ", "# peers = ", "peers"),
             # These are harmless.
             ("[tls]", "# A remark.\n[tls]", "remark"),

@@ -177,10 +177,12 @@ class World:
     def move_member_certificate_away(self, node: Member) -> None:
         """Leaves the restart to the end of the round."""
         shutil.rmtree(node.data / "peer")
-        self.damages = [it for it in self.damages if it.node is not node or it.kind != "data file"]
+        for damage in self.damages:
+            if damage.node is node and damage.kind == "data file":
+                damage.undo = None
 
     def correct_what_is_named(self, finding: Finding) -> None:
-        own = [damage for damage in self.damages if damage.node is self.node_of(finding)]
+        own = [it for it in self.damages if it.node is self.node_of(finding) and it.undo]
         named = [it for it in own if any(clue in finding["Cause"] for clue in it.clues)]
         if named:
             self.undo(named)
@@ -192,6 +194,7 @@ class World:
         saved = {}
         for finding in findings:
             node = self.node_of(finding)
+            assert self.has_damaged_data(node), self.describe(f"a false alarm: {finding}")
             [step] = finding["Commands"]
             sudo, program, *words = shlex.split(step["Run"])
             assert (sudo, program) == ("sudo", "keystead")
@@ -201,7 +204,7 @@ class World:
         for finding in findings:
             node = self.node_of(finding)
             node.stop()
-            if "which heals" in finding["Next"] and self.comes_back(node):
+            if "restart only this node" in finding["Next"] and self.comes_back(node):
                 self.counts["restarts that healed"] += 1
             else:
                 self.recover(node, "--from", str(saved[node.name]))
@@ -229,6 +232,7 @@ class World:
         """A node may have met its damage before health did, and has then ended."""
         for node in self.cluster.nodes:
             if not node.is_running:
+                assert self.has_damaged_data(node), self.describe(f"{node.name} has ended")
                 self.counts["nodes that had ended"] += 1
                 self.undo([damage for damage in self.damages if damage.node is node])
                 if not self.comes_back(node):
@@ -258,15 +262,18 @@ class World:
     def undo_the_harmless_rest(self) -> None:
         """Lets the next round begin with an intact cluster."""
         self.undo([damage for damage in self.damages if damage.kind != "data file"])
-        self.damages.clear()
         self.follow_health_until_ok()
+        self.damages.clear()
 
     def undo(self, chosen: list[Damage]) -> None:
         for damage in reversed(chosen):
             if damage.undo:
                 damage.undo()
                 self.diary.append(f"undid {damage}")
-            self.damages.remove(damage)
+                damage.undo = None
+
+    def has_damaged_data(self, node: Member) -> bool:
+        return any(it.node is node and it.kind in ("database", "data file") for it in self.damages)
 
     def node_of(self, finding: Finding) -> Member:
         [node] = [node for node in self.cluster.nodes if node.name == finding["Member"]]

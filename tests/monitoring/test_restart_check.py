@@ -79,6 +79,28 @@ def test_a_certificate_with_a_damaged_signature_is_found(members):
     assert not health.findings(asked, "WouldNotStart")
 
 
+def test_each_damaged_file_has_its_finding(members):
+    asked, node, _ = members.nodes
+    second_seal = node.folder / "second.key"
+    second_seal.write_text("too short")
+    seal = f'"{node.folder}/seal.key"'
+    edited = node.configuration.read_text().replace(seal, f'[{seal}, "{second_seal}"]')
+    node.configuration.write_text(edited)
+    assert node.run("config", "check").returncode == 1
+    member_files = (node.data / "peer").rename(node.data / "kept")
+    (node.data / "peer").mkdir()
+    (node.data / "peer/node.crt").write_text("damaged")
+    found = health.findings(asked, "WouldNotStart")
+    assert {(one["Subject"], one["Severity"]) for one in found} == {
+        (None, "Warning"),
+        ("peer", "Critical"),
+    }
+    shutil.rmtree(node.data / "peer")
+    member_files.rename(node.data / "peer")
+    node.configure()
+    assert not health.findings(asked, "WouldNotStart")
+
+
 def test_the_member_with_another_join_secret_is_named(members):
     asked, node, _ = members.nodes
     damage = damages.other_secret(node, random.Random(0))
@@ -95,6 +117,7 @@ def test_two_damaged_databases_are_saved_and_heal(members):
     world.encrypt_with_new_key()
     shutil.rmtree(deleted.data / "db")
     flip_bit_in_write_ahead_log(flipped)
+    world.damages = [damages.Damage(node, "database", "by hand") for node in (deleted, flipped)]
     answer = checked_health(asked)
     assert problems(answer) == {("DatabaseDamaged", node.name) for node in (deleted, flipped)}
     finding = health.see(flipped, "DatabaseDamaged", asked=asked)
@@ -122,7 +145,7 @@ def test_the_only_node_finds_its_damage_within_a_day_and_its_memory_brings_the_k
 
         health.follow(node, finding, lambda _, words: command(node, *words[2:]).check_returncode())
         [saved] = tmp_path.glob("saved-*.backup")
-        assert f"keystead recover --from {saved.name}" in finding["Next"]
+        assert "keystead recover --from" in finding["Next"]
         assert node.stop() == 0
         done = recover_as_proposed(node, "--from", saved)
         assert done.returncode == 0, done.stdout + done.stderr
@@ -137,7 +160,7 @@ def test_a_rolling_restart_under_checks_raises_nothing_critical(members):
     def watch(node):
         seen = []
         while not stop.is_set():
-            seen += checked_health(node)["Findings"]
+            seen.append(checked_health(node))
         return seen
 
     with load(members):
@@ -149,7 +172,9 @@ def test_a_rolling_restart_under_checks_raises_nothing_critical(members):
                 node.restart()
         finally:
             stop.set()
-    seen = [finding for watcher in watchers for finding in watcher.result()]
+    answers = [answer for watcher in watchers for answer in watcher.result()]
+    assert any(answer["Asked"] and answer["Status"] != "OK" for answer in answers)
+    seen = [finding for answer in answers for finding in answer["Findings"]]
     assert [one for one in seen if one["Severity"] == "Critical"] == []
     health.see_none(members.nodes[0])
 

@@ -91,6 +91,20 @@ impl Pkcs11Key {
         })
     }
 
+    /// Whether the token has counted a wrong PIN since its last login. This does not log in.
+    pub fn has_counted_wrong_pin(&self) -> bool {
+        let mut modules = LOADED_MODULES.lock();
+        let module = match modules.entry(self.module.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => match Module::load(&self.module) {
+                Ok(loaded) => new.insert(loaded),
+                Err(_) => return false,
+            },
+        };
+        token::find_token(&module.library, &self.token_label)
+            .is_ok_and(|(_, token)| token.user_pin_count_low())
+    }
+
     /// Runs `work` in a logged-in session.
     fn with_session<T>(
         &self,

@@ -68,10 +68,14 @@ fn default_limit(dir: &Path, free_bytes: u64) -> u64 {
     limit
 }
 
+pub(crate) fn has_trail(dir: &Path) -> bool {
+    dir.join(LogName::Requests.as_str()).is_dir()
+}
+
 /// Returns the first directory of the configuration that has a trail, or that can be created.
 fn create_directory(config: &Config) -> Result<PathBuf> {
     let mut dirs = config.audit.directories(&config.data_dir);
-    dirs.sort_by_key(|dir| !dir.join(LogName::Requests.as_str()).is_dir());
+    dirs.sort_by_key(|dir| !has_trail(dir));
     let create = |dir: &PathBuf| DirBuilder::new().recursive(true).mode(0o700).create(dir);
     let (last, others) = dirs.split_last().context("no directory for the audit trail")?;
     let dir = match others.iter().find(|dir| create(dir).is_ok()) {

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use anyhow::Result;
 use keystead_config::Config;
-use keystead_oidc::Issuers;
+use keystead_lifecycle::seals::AutomaticSeals;
+use keystead_oidc::{IssuerConfig, Issuers};
 
 use crate::setup::{load_kmip_tls, load_operator_tls, load_tls};
 
@@ -20,6 +21,15 @@ pub fn check_named_files(config: &Config) -> Result<()> {
     config.external.key_store_backends(&config.region)?;
     config.external.load_attestation_cas()?;
     Ok(())
+}
+
+/// Checks the files without which a start succeeds, but `keystead config check` fails.
+pub fn check_optional_files(config: &Config) -> Result<()> {
+    // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
+    let files = config.seals.files.iter().filter(|path| path.exists()).cloned().collect();
+    let files = AutomaticSeals { files, ..AutomaticSeals::default() };
+    files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
+    Ok(config.oidc_issuers.iter().try_for_each(IssuerConfig::check_key_file)?)
 }
 
 /// Whether a path names a pipe or a device, which only the start could read.

@@ -15,27 +15,20 @@ impl Node {
         Box::pin(async move { spawn_blocking(move || store.check_files_exist()).await? })
     }
 
-    /// Reads the database and the snapshot from the disk, at a low priority, and compares them with
-    /// their checksums. A damaged snapshot is no error, because the node builds a new one.
+    /// Reads the database from the disk, at a low priority, and compares it with its checksums.
     pub fn verify_files(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
-            let core = &self.core;
-            let store = Arc::clone(&core.store);
+            let store = Arc::clone(&self.core.store);
             let verified = spawn_at_low_priority(move || store.verify_files()).await?;
-            if core.is_stopping() {
-                // The store may have been closed during the check.
-                return Ok(());
-            }
-            verified?;
-
-            let snapshots = Arc::clone(&core.snapshots);
-            let is_damaged = spawn_at_low_priority(move || snapshots.is_damaged_now()).await?;
-            // A failure to write the snapshot would stop the node.
-            if is_damaged && !core.disk.is_full(core.clock.monotonic()) {
-                // This fails only if the node has stopped.
-                let _ = core.raft.trigger().snapshot().await;
-            }
-            Ok(())
+            // A node that stops may have closed the store during the check.
+            if self.core.is_stopping() { Ok(()) } else { verified }
         })
+    }
+
+    /// Compares the snapshot with its digest, at a low priority. This builds no new snapshot, because
+    /// a failure to write one would stop the node.
+    pub fn has_damaged_snapshot(&self) -> BoxFuture<'static, io::Result<bool>> {
+        let snapshots = Arc::clone(&self.core.snapshots);
+        Box::pin(spawn_at_low_priority(move || snapshots.is_damaged_now()))
     }
 }

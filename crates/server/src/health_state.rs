@@ -80,6 +80,7 @@ pub(crate) struct ThoroughResult {
     pub findings: Vec<Finding>,
     /// When the check that found them began.
     pub began: Option<Instant>,
+    pub running_since: Option<Instant>,
     /// The ids of the operators' last requests for a check, each with the time of its arrival.
     pub requests: VecDeque<(u64, Instant)>,
 }

@@ -10,10 +10,8 @@ use clap::Subcommand;
 use keystead_config::Config;
 use keystead_install::ConfigArguments;
 use keystead_install::packaged_service::ServiceUser;
-use keystead_lifecycle::seals::AutomaticSeals;
-use keystead_node::config_files::check_named_files;
+use keystead_node::config_files::{check_named_files, check_optional_files};
 use keystead_node::setup::read_join_credential;
-use keystead_oidc::IssuerConfig;
 use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::{eprint_line, warn};
 use serde_json::json;
@@ -29,23 +27,19 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
     config.fips.enforce()?;
     switch_to_service_user(&config);
-    // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
     let missing = |path: &&Path| !path.exists();
     let files = config.seals.files.iter().map(PathBuf::as_path);
-    for path in files.clone().chain(config.cluster.join_secret_file.as_deref()).filter(missing) {
+    for path in files.chain(config.cluster.join_secret_file.as_deref()).filter(missing) {
         eprint_line(&format!(
             "{} does not exist yet; `keystead cluster init` creates it, or copy it from a \
             member",
             path.display()
         ));
     }
-    let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
-    let files = AutomaticSeals { files, ..AutomaticSeals::default() };
-    files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
+    check_optional_files(&config)?;
     check_named_files(&config)?;
     let secret = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
     secret.map(read_join_credential).transpose()?;
-    config.oidc_issuers.iter().try_for_each(IssuerConfig::check_key_file)?;
     let (path, warnings) = (arguments.path().display().to_string(), config.warnings());
     warn(&warnings);
     print_result(&format!("{path} is valid"), &json!({ "File": path, "Warnings": warnings }))

@@ -11,6 +11,7 @@ use keystead_crypto::random;
 use keystead_health::{Answer, Condition, Finding, Severity, Status};
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_terminal::prompt::warn;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::arguments::ShowNodeArguments;
 
@@ -18,6 +19,7 @@ use crate::arguments::ShowNodeArguments;
 pub const UNKNOWN: u8 = Status::Unknown as u8;
 /// The Monitoring Plugins guidelines give a plugin ten seconds, which include its start.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(9);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 const FIRST_POLL_DELAY: Duration = Duration::from_millis(100);
 /// Each question leaves an audit record.
 const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
@@ -60,26 +62,44 @@ pub async fn run(arguments: HealthArguments) -> Result<ExitCode> {
 impl HealthArguments {
     async fn ask(&self) -> Result<Answer> {
         let check_id = self.check_now.then(random::bytes).transpose()?.map(u64::from_be_bytes);
-        let first_question = async {
-            let mut client = self.show.node.connect().await?;
-            let answer = ask_once(&mut client, check_id).await?;
-            Ok((client, answer))
-        };
-        let (mut client, mut answer) = self.limit(first_question).await?;
+        let (mut client, mut answer) = self.ask_first(check_id).await?;
         let mut delay = FIRST_POLL_DELAY;
         while !answer.checking.is_empty() {
-            tokio::time::sleep(delay).await;
+            sleep(delay).await;
             delay = MAX_POLL_DELAY.min(delay * 2);
-            answer = self.limit(ask_once(&mut client, check_id)).await?;
+            let deadline = Instant::now() + ANSWER_TIMEOUT;
+            answer = self.limit(deadline, ask_once(&mut client, check_id)).await?;
         }
         Ok(answer)
     }
 
-    async fn limit<T>(&self, asking: impl Future<Output = Result<T>>) -> Result<T> {
+    /// With `--must-answer`, tries until the time is up, so that the restart of a node pages nobody.
+    async fn ask_first(&self, check_id: Option<u64>) -> Result<(AdminClient, Answer)> {
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        loop {
+            let asking = async {
+                let mut client = self.show.node.connect().await?;
+                let answer = ask_once(&mut client, check_id).await?;
+                Ok((client, answer))
+            };
+            let asked = self.limit(deadline, asking).await;
+            let has_time = Instant::now() + 2 * RETRY_DELAY < deadline;
+            if !(self.must_answer && has_time && asked.as_ref().is_err_and(is_silence)) {
+                return asked;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn limit<T>(
+        &self,
+        deadline: Instant,
+        asking: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         if !self.must_answer {
             return asking.await;
         }
-        tokio::time::timeout(ANSWER_TIMEOUT, asking).await.unwrap_or_else(|_| {
+        timeout_at(deadline, asking).await.unwrap_or_else(|_| {
             let waited = format!("{} seconds have passed", ANSWER_TIMEOUT.as_secs());
             Err(AdminClientError::NoAnswer(waited).into())
         })

@@ -110,20 +110,32 @@ impl NodeKey {
         region: &RegionServer,
         data_dir: &Path,
         heals: bool,
-    ) -> Result<(), IdentityFileError> {
+    ) -> Result<StoredIdentity, IdentityFileError> {
         if !has_identity(data_dir) {
-            return Ok(());
+            return Ok(StoredIdentity::Missing);
         }
         let status = region.node().status();
+        let is_own = has_files_of_cluster_ca(region, data_dir);
         match load_identity(status.cluster_identity, status.node_id, data_dir) {
-            Ok(_)
-            | Err(IdentityFileError::InvalidFiles { cause: IdentityError::WrongNode(_), .. }) => {
-                Ok(())
+            // A new member has no CA in its state yet.
+            Ok(_) if is_own || region.view().ca().is_none() => Ok(StoredIdentity::OfClusterCa),
+            Ok(_) => Ok(StoredIdentity::OfExternalCa),
+            Err(IdentityFileError::InvalidFiles { cause: IdentityError::WrongNode(_), .. }) => {
+                Ok(StoredIdentity::Missing)
             }
-            Err(_) if heals && has_files_of_cluster_ca(region, data_dir) => Ok(()),
+            Err(_) if heals && is_own => Ok(StoredIdentity::Missing),
             Err(error) => Err(error),
         }
     }
+}
+
+/// What a start finds in the directory of the node's certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StoredIdentity {
+    OfClusterCa,
+    OfExternalCa,
+    /// The start makes new files with the cluster's CA.
+    Missing,
 }
 
 /// Whether a data directory has a certificate. A joining node gets one before its directory is

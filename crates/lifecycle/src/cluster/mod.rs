@@ -34,7 +34,7 @@ pub use former_ids::{FormerIds, IdEnd};
 pub use healing_records::enable_healing;
 pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem};
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
-pub use identity::{ensure_ca, read_member_claim};
+pub use identity::{StoredIdentity, ensure_ca, read_member_claim};
 pub use join_handler::{MemberJoinHandler, issue_admission};
 pub use keystead_raft::peer::{MemberState, StateAnswer, ask_for_state};
 pub use machine_record::{OwnMachine, keep_machine_recorded};

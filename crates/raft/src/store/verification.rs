@@ -11,11 +11,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rocksdb::{DB, Options, ReadOptions};
 use rustix::fs::{Access, Advice, access, fadvise};
+use rustix::io::Errno;
 
 use super::rocks_helpers::{cf_handle, io_error};
 use crate::traits::Column;
 
 const LOCK_FILE: &str = "LOCK";
+/// A start replaces or only reads all other files.
+const FILES_WRITTEN_IN_PLACE: [&str; 2] = [LOCK_FILE, "promised"];
 
 /// The device and the inode of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +40,14 @@ impl DirectoryId {
             }
             Err(error) => return Err(error),
         }
-        Ok(access(directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?)
+        access(directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?;
+        for name in FILES_WRITTEN_IN_PLACE {
+            match access(directory.join(name), Access::READ_OK | Access::WRITE_OK) {
+                Ok(()) | Err(Errno::NOENT) => {}
+                Err(error) => return Err(io::Error::other(format!("its file {name}: {error}"))),
+            }
+        }
+        Ok(())
     }
 }
 

@@ -26,7 +26,7 @@ impl Facts<'_> {
 }
 
 /// Whether the node runs in a pod of the Helm chart, which has neither sudo nor systemd.
-pub(super) fn runs_in_chart() -> bool {
+pub fn runs_in_chart() -> bool {
     std::env::var_os("KEYSTEAD_HELM_RELEASE").is_some()
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use keystead_background::{Job, every};
 
-pub use self::facts::privileged;
+pub use self::facts::{privileged, runs_in_chart};
 pub use self::members::answer_health_questions;
 pub use self::members::{of_checked_cluster, of_cluster, of_responsive_members};
 pub use self::probes::{overdue_drill, too_few_seals};

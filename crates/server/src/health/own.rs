@@ -107,13 +107,13 @@ pub(super) async fn look(readiness: &Arc<Readiness>) -> Answer {
         is_complete &= result.findings.is_some()
             && result.running_since.is_none_or(|since| since.elapsed() < MAX_PROBE_TIME);
     }
-    for finding in restart::findings(readiness) {
-        // The restart check knows the reason for a lost seal, which the probe does not.
-        found.retain(|known| known.condition != finding.condition);
-        found.push(finding);
-    }
+    let of_restart = restart::findings(readiness);
+    // The restart check knows the reason for a lost seal, which the probe does not.
+    found.retain(|known| of_restart.iter().all(|one| one.condition != known.condition));
+    found.extend(of_restart);
     let quick_check_began = readiness.health.restart.quick.result().running_since;
     is_complete &= quick_check_began.is_none_or(|since| since.elapsed() < MAX_PROBE_TIME);
+    is_complete &= !restart::is_overdue(readiness);
     conclude(readiness, found, is_complete)
 }
 
@@ -124,7 +124,7 @@ fn conclude(readiness: &Readiness, mut found: Vec<Finding>, is_complete: bool) -
     publication::publish(&mut readiness.health.notes(), &findings);
     let unfinished = (!is_complete).then(|| NotAsked {
         member: name.clone(),
-        reason: "some of its checks have not ended; a disk may hang".to_owned(),
+        reason: "some of its checks have not ended; a disk or an HSM may hang".to_owned(),
     });
     Answer {
         findings,

@@ -21,6 +21,8 @@ const QUICK_INTERVAL: Duration = Duration::from_secs(60);
 const THOROUGH_INTERVAL: Duration = Duration::from_secs(12 * 60 * 60);
 /// A thorough check that has found something is repeated sooner, so that the finding can end.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// After this time, nobody waits for a thorough check any more.
+const MAX_THOROUGH_TIME: Duration = Duration::from_secs(30 * 60);
 const MAX_REMEMBERED_REQUESTS: usize = 64;
 
 /// Starts the job that runs `check`. The job ends when the result is dropped.
@@ -61,12 +63,13 @@ impl Periodic for Schedule {
         if self.is_thorough_check_due() {
             let began = Moment::now();
             if let Some(check) = state.check.get() {
+                state.thorough.lock().running_since = Some(began.0);
                 let findings = check.thorough().await;
                 // A new failure of the quick check must not show up later than the end of this one.
                 run_quick_check(&self.readiness).await;
                 let mut result = state.thorough.lock();
                 result.findings = findings;
-                result.began = Some(began.0);
+                result.began = result.running_since.take();
             }
             self.last_thorough = began;
         } else if self.last_quick.elapsed() >= QUICK_INTERVAL {
@@ -109,7 +112,7 @@ pub(super) async fn run_quick_check(readiness: &Arc<Readiness>) {
 /// is still to end. A node that has not started has nothing to check.
 pub(super) fn request_thorough_check(readiness: &Readiness, request_id: u64) -> bool {
     let state = &readiness.health.restart;
-    if state.check.get().is_none() || readiness.is_draining() {
+    if state.check.get().is_none() || readiness.is_draining() || is_overdue(readiness) {
         return false;
     }
     let mut result = state.thorough.lock();
@@ -124,12 +127,21 @@ pub(super) fn request_thorough_check(readiness: &Readiness, request_id: u64) -> 
     true
 }
 
-/// Returns the last findings of both checks, each condition once.
+/// Whether the thorough check seems to hang.
+pub(super) fn is_overdue(readiness: &Readiness) -> bool {
+    let running_since = readiness.health.restart.thorough.lock().running_since;
+    running_since.is_some_and(|since| since.elapsed() >= MAX_THOROUGH_TIME)
+}
+
+/// Returns the last findings of both checks. If both have found the same, the quick one counts.
 pub(super) fn findings(readiness: &Readiness) -> Vec<Finding> {
     let state = &readiness.health.restart;
     let mut found = state.quick.result().findings.clone().unwrap_or_default();
     for finding in &state.thorough.lock().findings {
-        if found.iter().all(|known| known.condition != finding.condition) {
+        let is_same = |known: &Finding| {
+            known.condition == finding.condition && known.subject == finding.subject
+        };
+        if !found.iter().any(is_same) {
             found.push(finding.clone());
         }
     }

@@ -2,15 +2,14 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use keystead_config::Config;
-use keystead_health::{Condition, Finding, Place};
+use keystead_health::{Condition, Finding, Place, Severity};
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_raft::Node;
 use keystead_region::clock;
-use keystead_server::health::privileged;
+use keystead_server::health::{privileged, runs_in_chart};
 
 /// The files change while they are read, so only a failure that repeats counts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -18,8 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(super) struct DatabaseCheck {
     directory: PathBuf,
     may_heal: bool,
-    /// The file for the node's state. Its name stays the same while the process runs.
-    backup_file: OnceLock<String>,
+    name: String,
 }
 
 impl DatabaseCheck {
@@ -27,7 +25,7 @@ impl DatabaseCheck {
         Self {
             directory: config.data_dir.join(DATABASE_DIR),
             may_heal: config.cluster.heals,
-            backup_file: OnceLock::new(),
+            name: config.name.clone(),
         }
     }
 
@@ -37,19 +35,24 @@ impl DatabaseCheck {
     }
 
     pub(super) async fn verify(&self, node: &Node) -> Option<Finding> {
-        node.verify_files().await.err()?;
-        tokio::time::sleep(RETRY_DELAY).await;
-        let error = node.verify_files().await.err()?;
-        Some(self.describe(node, &error))
+        if node.verify_files().await.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
+            if let Err(error) = node.verify_files().await {
+                return Some(self.describe(node, &error));
+            }
+        }
+        node.has_damaged_snapshot().await.unwrap_or_default().then(|| {
+            let cause = "The node's snapshot is damaged, so a member that is far behind could not \
+                         catch up from it.";
+            let repair = "Then restart only this node, which builds a new snapshot.";
+            self.finding(node, cause, repair).with_severity(Severity::Warning)
+        })
     }
 
     fn describe(&self, node: &Node, error: &io::Error) -> Finding {
         let directory = self.directory.display();
         let cause = format!("The database in {directory} would not open again: {error}.");
-        let file = self
-            .backup_file
-            .get_or_init(|| format!("saved-{}-{}.backup", node.id(), clock::now().0));
-        let recover = format!("stop it, and run `keystead recover --from {file}`");
+        let recover = "stop it, and run `keystead recover --from` with the saved file";
         let repair = if self.may_heal && node.members().len() > 1 {
             format!(
                 "Then, while the other members serve, restart only this node, which heals. If it \
@@ -58,12 +61,25 @@ impl DatabaseCheck {
         } else {
             format!("Then {recover}.")
         };
+        self.finding(node, &cause, &repair)
+    }
+
+    fn finding(&self, node: &Node, cause: &str, repair: &str) -> Finding {
         let next = format!(
             "First save the running node's state to another disk, because its memory may be the \
-             last good copy. Do so on every member with this condition, before you stop any. Check \
-             the disk and the permissions. {repair}"
+             last good copy. Do so on every member with this condition, before you stop any. If \
+             all members have it, stop the clients that make changes, and save again, because a \
+             file lacks all later changes. Check the disk and the permissions. {repair}"
         );
+        let finding = Finding::new(Condition::DatabaseDamaged, cause, next);
+        let file = format!("saved-{}-{}.backup", node.id(), clock::now().0);
+        if runs_in_chart() {
+            // A pod has no other disk.
+            let pod = &self.name;
+            let save = format!("kubectl exec {pod} -- keystead backup create --local - >{file}");
+            return finding.with_command(Place::Operator, save);
+        }
         let save = privileged(&format!("keystead backup create --local {file}"));
-        Finding::new(Condition::DatabaseDamaged, cause, next).with_command(Place::Member, save)
+        finding.with_command(Place::Member, save)
     }
 }

@@ -41,15 +41,15 @@ impl JoinSecretCheck {
 
     pub(super) async fn compare(&self, node: &Node, next: &NextStart) -> Option<Finding> {
         let secret = next.join_secret.as_ref()?;
-        // Without healing, members that have joined with tokens never needed a common secret.
-        let matters = next.config.cluster.heals || self.at_start.as_ref() != Some(secret);
+        // Members that have joined with tokens may never have had a common secret.
+        let has_changed = self.at_start.as_ref() != Some(secret);
         let last = self.last.lock().clone();
-        let comparison = match last.filter(|last| last.is_current(secret, matters)) {
+        let comparison = match last.filter(|last| last.is_current(secret, has_changed)) {
             Some(last) => last,
             None => Comparison::make(node, secret).await,
         };
         *self.last.lock() = Some(comparison.clone());
-        let severity = if matters { Severity::Warning } else { Severity::Advice };
+        let severity = if has_changed { Severity::Warning } else { Severity::Advice };
         comparison.is_outvoted().then(|| comparison.describe().with_severity(severity))
     }
 }
@@ -74,8 +74,8 @@ impl Comparison {
         self.rejecting.len() > self.accepting
     }
 
-    fn is_current(&self, secret: &JoinSecret, matters: bool) -> bool {
-        let is_settled = !matters || (self.accepting > 0 && !self.is_outvoted());
+    fn is_current(&self, secret: &JoinSecret, has_changed: bool) -> bool {
+        let is_settled = !has_changed || (self.accepting > 0 && !self.is_outvoted());
         self.secret == *secret && (is_settled || self.made_at.elapsed() < RETRY_INTERVAL)
     }
 

@@ -14,16 +14,16 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_background::spawn_blocking;
 use keystead_config::Config;
-use keystead_health::{Condition, Finding};
+use keystead_health::{Condition, Finding, Severity};
 use keystead_region::region::RegionServer;
-use keystead_server::health::RestartCheck;
+use keystead_server::health::{RestartCheck, runs_in_chart};
 
 use self::certificates::CertificateCheck;
 use self::database::DatabaseCheck;
 use self::join_secret::JoinSecretCheck;
 use self::next_config::NextStart;
 use super::process::Process;
-use crate::config_files::is_stream;
+use crate::config_files::{check_optional_files, is_stream};
 
 /// An installation replaces a certificate and its key one after the other, and an editor may write a file
 /// in steps. So a failure counts only if it is still there after this time.
@@ -34,6 +34,8 @@ pub(super) struct NodeRestartCheck {
     running: Arc<Config>,
     /// `None` if the configuration has come through a pipe.
     config_file: Option<PathBuf>,
+    /// Whether `keystead config check` would have passed at the start.
+    had_optional_files: bool,
     server: Arc<RegionServer>,
     certificates: CertificateCheck,
     database: DatabaseCheck,
@@ -46,8 +48,9 @@ impl NodeRestartCheck {
         Self {
             running: Arc::new(config.clone()),
             config_file: (!is_stream(config_file)).then(|| config_file.to_owned()),
+            had_optional_files: check_optional_files(config).is_ok(),
+            certificates: CertificateCheck::new(&server, config),
             server,
-            certificates: CertificateCheck::new(config),
             database: DatabaseCheck::new(config),
             join_secret: JoinSecretCheck::new(config),
         }
@@ -68,26 +71,63 @@ impl NodeRestartCheck {
         tokio::time::sleep(SETTLING_TIME).await;
         self.read_next_start().await
     }
+
+    async fn check_readable_setup(&self, next: &NextStart) -> Vec<Finding> {
+        let config = &next.config;
+        let lost_seal = seals::check_files(&self.server, &self.running.seals, &config.seals).await;
+        let mut found = Vec::from_iter(lost_seal);
+        if found.is_empty() && self.had_optional_files {
+            found.extend(find_damaged_optional_file(config.clone()).await);
+        }
+        found.extend(self.certificates.find_damage(config).await);
+        found.extend(self.certificates.check_member_files(&self.server, config).await);
+        found.extend(self.join_secret.compare(self.server.node(), next).await);
+        found
+    }
+
+    /// This process sees an edited configuration, but not a new unit or pod that comes with it.
+    async fn describe_failure(&self, error: &anyhow::Error) -> Finding {
+        let mut finding = Finding::of(Condition::WouldNotStart).with_reason(&redacted(error));
+        let file = self.config_file.clone();
+        let loaded = spawn_blocking(move || file.as_deref().map(Config::load)).await;
+        let may_need_new_process = match loaded {
+            Ok(Some(Ok(next))) => next_config::names_other_files(&next, &self.running),
+            // A chart may bring the settings of a newer program.
+            Ok(Some(Err(_))) => runs_in_chart(),
+            Ok(None) | Err(_) => false,
+        };
+        if may_need_new_process {
+            finding.severity = Severity::Warning;
+            finding.next =
+                "Correct the setting or the file. If only the next start has that file, \
+                            permission or program, as in a changed unit or pod, restart only this \
+                            node."
+                    .to_owned();
+        }
+        finding
+    }
+}
+
+async fn find_damaged_optional_file(config: Config) -> Option<Finding> {
+    let error = spawn_blocking(move || check_optional_files(&config)).await.ok()?.err()?;
+    let cause =
+        "`keystead config check` would fail, which the packaged unit runs before each start.";
+    let finding =
+        Finding::new(Condition::WouldNotStart, cause, Condition::WouldNotStart.next_step());
+    Some(finding.with_reason(&redacted(&error)).with_severity(Severity::Warning))
+}
+
+fn redacted(error: &anyhow::Error) -> String {
+    keystead_redact::redact_text(&format!("{error:#}"))
 }
 
 impl RestartCheck for NodeRestartCheck {
     fn quick(&self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
-            let node = self.server.node();
-            let mut found = Vec::from_iter(self.database.check_presence(node).await);
+            let mut found = Vec::from_iter(self.database.check_presence(self.server.node()).await);
             match self.read_settled_next_start().await {
-                Ok(next) => {
-                    let (running, next_seals) = (&self.running.seals, &next.config.seals);
-                    found.extend(seals::check_files(&self.server, running, next_seals).await);
-                    found.extend(self.certificates.find_damage(&next.config).await);
-                    found
-                        .extend(certificates::check_member_files(&self.server, &next.config).await);
-                    found.extend(self.join_secret.compare(node, &next).await);
-                }
-                Err(error) => {
-                    let reason = keystead_redact::redact_text(&format!("{error:#}"));
-                    found.push(Finding::of(Condition::WouldNotStart).with_reason(&reason));
-                }
+                Ok(next) => found.extend(self.check_readable_setup(&next).await),
+                Err(error) => found.push(self.describe_failure(&error).await),
             }
             found
         })

@@ -1,15 +1,15 @@
 //! Reads the configuration that the next start would find, and checks that it fits this node.
 
-use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use keystead_config::Config;
 use keystead_lifecycle::boot::SNAPSHOTS_DIR;
 use keystead_raft::peer::join::JoinSecret;
 use rustix::fs::{Access, access};
 
+use crate::audit::has_trail;
 use crate::config_files::{check_named_files, is_stream};
 use crate::setup::read_join_credential;
 
@@ -65,6 +65,19 @@ pub(super) fn read_join_secret(config: &Config) -> Result<Option<JoinSecret>> {
     Ok(credential.map(|given| given.secret).filter(|secret| !secret.is_token()))
 }
 
+/// Whether the edit of a configuration may need a file or a directory that the running process lacks.
+pub(super) fn names_other_files(next: &Config, running: &Config) -> bool {
+    next.tls != running.tls
+        || next.admin != running.admin
+        || next.kmip != running.kmip
+        || next.client_cas != running.client_cas
+        || next.oidc_issuers != running.oidc_issuers
+        || next.otlp != running.otlp
+        || next.external != running.external
+        || next.audit != running.audit
+        || next.cluster.join_secret_file != running.cluster.join_secret_file
+}
+
 fn is_same_directory(one: &Path, other: &Path) -> bool {
     one == other || matches!((one.canonicalize(), other.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
@@ -78,31 +91,38 @@ fn listen_addresses(config: &Config) -> Vec<SocketAddr> {
     addresses
 }
 
-/// Opens each new address for a moment.
+/// Opens each new address for a moment, and checks that the machine still has the others.
 fn check_addresses(config: &Config, running: &Config) -> Result<()> {
-    let in_use = listen_addresses(running);
+    let own_ports = Vec::from_iter(listen_addresses(running).iter().map(SocketAddr::port));
     let wanted = listen_addresses(config);
-    for address in &wanted {
-        let uses = wanted.iter().filter(|other| *other == address).count();
-        ensure!(address.port() == 0 || uses == 1, "two listeners have the address {address}");
-        if in_use.contains(address) {
-            continue;
+    for (position, address) in wanted.iter().enumerate() {
+        if let Some(other) = wanted[..position].iter().find(|other| overlap(address, other)) {
+            bail!("two listeners cannot have the addresses {other} and {address}");
         }
-        let is_own_port = in_use.iter().any(|own| own.port() == address.port());
-        match TcpListener::bind(address) {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse && is_own_port => {}
-            bound => drop(bound.with_context(|| format!("listen on {address}"))?),
+        let mut tried = *address;
+        if own_ports.contains(&address.port()) {
+            tried.set_port(0);
         }
+        TcpListener::bind(tried).with_context(|| format!("listen on {address}"))?;
     }
     Ok(())
+}
+
+fn overlap(one: &SocketAddr, other: &SocketAddr) -> bool {
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    let shares_ip = one.ip() == other.ip() || (has_wildcard && one.is_ipv4() == other.is_ipv4());
+    shares_ip && one.port() == other.port() && one.port() != 0
 }
 
 fn check_directories(config: &Config) -> Result<()> {
     for directory in [&config.data_dir, &config.data_dir.join(SNAPSHOTS_DIR)] {
         check_writable(directory)?;
     }
-    // A start takes the first of these directories that it can create.
-    let of_audit = config.audit.directories(&config.data_dir);
+    // A start takes the directory that has a trail, or else the first that it can create.
+    let mut of_audit = config.audit.directories(&config.data_dir);
+    if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
+        of_audit = vec![with_trail.clone()];
+    }
     let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
     checked.transpose().context("open the audit trail")?;
     if let Some(file) = config.audit.regular_file() {
