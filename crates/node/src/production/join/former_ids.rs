@@ -1,15 +1,15 @@
 //! Before a data directory without a database gets a new id, this notes the ids that it has had.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail};
 use futures::future::join_all;
 use keystead_config::Config;
 use keystead_lifecycle::cluster::{FormerIds, IdEnd, read_member_claim};
 use keystead_lifecycle::recovery::leftover_data;
+use keystead_raft::MemberClaim;
 use keystead_raft::peer::join::JoinSecret;
 use keystead_raft::peer::{
     ClaimAnswer, ClaimantId, HealingObstacle, ask_for_confirmation, resolve_addresses,
 };
-use keystead_raft::{MemberClaim, NotConfirmed};
 
 use crate::production::damaged_database::note_clone;
 
@@ -23,9 +23,13 @@ pub(super) async fn note_former_ids(config: &Config, secret: &JoinSecret) -> Res
     let mut former_ids = FormerIds::read(data_dir);
     let own = read_member_claim(&config.name, data_dir).ok();
     if let Some(claim) = own.as_ref().filter(|_| config.cluster.heals && !secret.is_token()) {
-        ensure!(former_ids.end_of(claim.node) != Some(IdEnd::Clone), NotConfirmed::Clone);
-        if is_refused_as_clone(&config.cluster.seeds, secret, claim).await? {
-            return Err(note_clone(&mut former_ids, claim.node));
+        let is_clone = former_ids.end_of(claim.node) == Some(IdEnd::Clone)
+            || is_refused_as_clone(&config.cluster.seeds, secret, claim).await?;
+        if is_clone {
+            let refusal = note_clone(&mut former_ids, claim.node);
+            bail!(
+                "{refusal:#}. To let it replace the original, stop that, and move this data directory aside"
+            );
         }
     }
     let folders = leftover_data(data_dir).unwrap_or_default();
