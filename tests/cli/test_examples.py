@@ -36,6 +36,7 @@ from support.vault_api import Vault, is_listening
 NOT_RUN = {
     "audit acknowledge": "needs a gap, which the loss of one of three nodes leaves",
     "cluster install": "needs root and systemd",
+    "cluster acknowledge-disk": "needs several nodes, of which healing has removed one",
     "cluster create": "needs three new nodes",
     "cluster join": "needs a second node",
     "cluster promote": "needs several nodes",

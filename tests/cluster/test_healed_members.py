@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from cluster.test_healing import HEAL, SET_ASIDE, await_voters, new_key, zero_manifest
-from support import health
+from support import archive_sites, audit_trail, health
 from support.cluster import SETTLE_SECONDS, Member, running
 from support.node import eventually
 from support.releases import CLUSTER_VERSION
@@ -68,7 +68,8 @@ def test_a_torn_copy_waits_while_its_original_is_down_and_then_stays_refused():
                 node.configure().launch()
             cluster.settle()
             copy.launch()
-            assert IS_CLONE in health.see(copy, "HealingWaits")["Cause"]
+            finding = health.see(copy, "HealingWaits")
+            assert IS_CLONE in finding["Cause"] and finding["Next"].startswith("Stop this node")
             assert not list(copy.data.glob(f"{SET_ASIDE}*"))
 
             # Without its database, it would join as a new node of the same name.
@@ -110,6 +111,7 @@ def test_a_damaged_member_that_has_moved_heals_once_it_counts_as_dead():
         node.ports["peers"] = Member(cluster, 9).ports["peers"]
         node.configure().start()
         await_voters(cluster.nodes)
+        assert node.name in health.see(node, "RemovedDiskHasKeys")["Cause"]
 
 
 def test_a_healed_learner_takes_the_role_and_the_place_of_its_old_id():
@@ -134,6 +136,7 @@ def flip_bit(path, at_share):
     path.write_bytes(contents)
 
 
+@pytest.mark.slow
 def test_a_member_replaces_the_damaged_files_of_its_certificate():
     with healing_cluster() as cluster:
         node = cluster.followers[0]
@@ -149,3 +152,109 @@ def test_a_member_replaces_the_damaged_files_of_its_certificate():
             eventually(lambda: authority.read_bytes() == trusted, SETTLE_SECONDS, node.last_words)
             node.client().describe_key(KeyId=key)
         assert node.node_id == node_id
+
+
+def test_health_reports_the_disk_of_a_removed_machine_until_it_is_acknowledged():
+    with healing_cluster() as cluster:
+        dead, second = cluster.followers
+        dead_id = dead.node_id
+        assert "no removed disk" in second.run("cluster", "acknowledge-disk", dead.name).stderr
+        dead.kill()
+        successor = cluster.add(4).configure().start()
+        await_voters(cluster.others(dead))
+        finding = health.see(successor, "RemovedDiskHasKeys")
+        assert finding["Subject"] == dead_id and dead.name in finding["Cause"]
+        assert len(health.findings(second, "RemovedDiskHasKeys")) == 1
+        health.follow(second, finding)
+        health.see_end(successor, "RemovedDiskHasKeys")
+        records = audit_trail.parse_lines(second.run("audit", "export").stdout)
+        assert dead_id in str([one for one in records if one["eventName"] == "AcknowledgeDisk"][-1])
+
+
+def assert_advises_to_keep_the_folder(node):
+    def advice():
+        found = health.findings(node, "DataSetAside")
+        return [one for one in found if "until this node serves" not in one["Next"]]
+
+    eventually(advice, SETTLE_SECONDS, node.last_words)
+    [finding] = advice()
+    assert "keep it" in finding["Next"] and not finding["Commands"], finding
+
+
+def tear_after_power_cut(node, promised):
+    """`promised` is what has reached the disk of that file, which the node does not sync."""
+    (node.data / "db/promised").write_bytes(promised)
+    [manifest] = node.data.glob("db/MANIFEST-*")
+    manifest.write_bytes(bytes(manifest.stat().st_size))
+
+
+def test_health_keeps_the_folder_with_the_only_copy_of_a_key():
+    with healing_cluster() as cluster:
+        node, *others = cluster.nodes
+        promised = (node.data / "db/promised").read_bytes()
+        new_key(node)
+        cluster.stop()
+        for other in others:
+            shutil.copytree(other.data, other.folder / "snapshot")
+        cluster.start()
+        key = new_key(node)
+        cluster.kill()
+        tear_after_power_cut(node, promised)
+        for other in others:
+            other.empty()
+            (other.folder / "snapshot").rename(other.data)
+        cluster.start()
+        assert key not in str(node.client().list_keys()["Keys"])
+        assert_advises_to_keep_the_folder(node)
+
+
+@pytest.mark.slow
+def test_a_member_heals_although_promised_has_never_reached_the_disk():
+    with healing_cluster() as cluster:
+        node = cluster.followers[0]
+        key = new_key(node)
+        node.kill()
+        tear_after_power_cut(node, b"")
+        node.start()
+        node.client().describe_key(KeyId=key)
+        assert_advises_to_keep_the_folder(node)
+        assert not health.findings(node, "RemovedDiskHasKeys")
+
+
+@pytest.mark.slow
+def test_a_wrong_join_secret_has_its_own_next_step():
+    with healing_cluster() as cluster:
+        node = cluster.followers[0]
+        zero_manifest(node)
+        secret = node.folder / "other.secret"
+        secret.write_text("x" * 64)
+        secret.chmod(0o600)
+        node.own = {"cluster": {"join_secret": str(secret)}}
+        node.configure().launch()
+        assert "Copy the join secret" in health.see(node, "HealingWaits")["Next"]
+
+
+@pytest.mark.slow
+def test_a_healed_member_keeps_its_strict_archive_and_its_accepted_settings(tmp_path):
+    with healing_cluster() as cluster:
+        node, witness = cluster.followers
+        place = tmp_path / "place"
+        place.mkdir()
+        node.own = archive_sites.settings(tmp_path, place, archive_before_use=True)
+        node.configure().restart()
+        health.see(node, "SettingsDiffer")
+        witness.done("cluster", "accept-settings")
+        old_id = node.node_id
+        zero_manifest(node)
+        node.start()
+
+        def switches():
+            records = audit_trail.parse_lines(witness.run("audit", "export").stdout)
+            found = (one for one in records if one["eventName"] == "SetStrictArchive")
+            details = (one["serviceEventDetails"] for one in found)
+            return [(one["nodeId"], one["strict"]) for one in details]
+
+        eventually(lambda: (old_id, "off") in switches(), SETTLE_SECONDS, switches)
+        assert switches().index((node.node_id, "on")) < switches().index((old_id, "off"))
+        health.see(node, "DataSetAside")
+        assert not health.findings(node, "SettingsDiffer")

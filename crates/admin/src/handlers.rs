@@ -61,6 +61,7 @@ forward_to_handlers! {
     fn record_drill(proto::RecordDrillRequest) -> proto::RecordDrillResponse;
     fn show_setup(proto::SetupRequest) -> proto::SetupResponse;
     fn accept_settings(proto::SetupRequest) -> proto::SetupResponse;
+    fn acknowledge_disk(proto::AcknowledgeDiskRequest) -> proto::AcknowledgeDiskResponse;
     fn withdraw_key(proto::WithdrawKeyRequest) -> proto::WithdrawKeyResponse;
     fn review(proto::ReviewRequest) -> proto::ReviewResponse;
     fn credentials(proto::ReviewRequest) -> proto::ReviewResponse;

@@ -28,6 +28,7 @@ mod operator_tls;
 mod operators;
 mod production;
 mod regions;
+mod removed_disks;
 mod renewal;
 mod repair;
 mod repeated_revocations;

@@ -72,6 +72,7 @@ const CALLS: &[(&str, Access)] = &[
     ("Admin/RecordDrill", Change),
     ("Admin/ShowSetup", Read),
     ("Admin/AcceptSettings", Change),
+    ("Admin/AcknowledgeDisk", Change),
     ("Admin/AcknowledgeAuditGap", Change),
     ("Admin/WithdrawKey", Change),
     ("Admin/Audit", ReadOrChange),

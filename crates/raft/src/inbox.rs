@@ -55,7 +55,7 @@ impl Inbox {
     }
 
     pub fn is_removed(&self, id: NodeId) -> bool {
-        self.0.removed_members.contains(id)
+        self.0.was_removed(id)
     }
 
     /// Whether a node's process runs on a copy of its data directory. `runs_as_other_process` finds

@@ -82,6 +82,9 @@ pub const KV_DETAILS_VERSION: u32 = 13;
 pub const SALVAGED_NAMES_VERSION: u32 = 13;
 /// From this cluster version, the state records the members' machines and settings.
 pub const SETUP_VERSION: u32 = 13;
+/// From this cluster version, the state lists former members and the disks that healing has removed, and
+/// a new id keeps the accepted settings of its machine.
+pub const FORMER_MEMBERS_VERSION: u32 = 14;
 /// From this cluster version, members record their ports for other Regions, and the endpoints of a peer
 /// follow its members.
 pub const PEER_ENDPOINTS_VERSION: u32 = 14;

@@ -124,6 +124,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
         "The credentials stay ended, and their holders need new ones. `keystead credentials list` names the revoked persons.")),
     (&["DismissRevocations"], NoCommand(
         "This has ended a warning. Run `keystead cluster salvage --repeat-revocations --plan` with each source of a salvage.")),
+    (&["AcknowledgeDisk"], NoCommand(
+        "This has ended a warning, and cannot be taken back. Check that the disk of the former member was erased.")),
     (&["WithdrawKey"], NoCommand(
         "The record of this event lists the deleted aliases. Create those that should publish the key again.")),
     (&["AcceptSettings", "RecordDrill", "AcknowledgeAuditGap"], NoCommand(

@@ -1,4 +1,5 @@
 //! `keystead cluster remove`: hands the member's audit trail over, and then removes it.
+//! `keystead cluster acknowledge-disk` is what is left to do if healing has removed the member.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use keystead_admin_api::proto;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_audit_client::ask;
 use keystead_state::TRAILS_VERSION;
-use keystead_terminal::output::{escape_controls, print_json_result};
+use keystead_terminal::output::{escape_controls, print_json_result, print_result};
 use keystead_terminal::prompt::eprint_line;
 use serde_json::json;
 
@@ -57,6 +58,13 @@ pub async fn run(node: &NodeArguments, member: &str, force: bool) -> Result<()> 
     print_removal(member, heir.as_deref())
 }
 
+pub async fn acknowledge_disk(node: &NodeArguments, member: String) -> Result<()> {
+    let request = proto::AcknowledgeDiskRequest { region: String::new(), node: member };
+    let disk = node.connect().await?.api().acknowledge_disk(request).await.into_message()?;
+    let text = format!("Health no longer reports the disk of {} ({}).", disk.name, disk.node_id);
+    print_result(&escape_controls(&text), &json!({ "Member": disk.name, "NodeId": disk.node_id }))
+}
+
 /// `heir` is the member that has taken the audit trail over, if one has.
 fn print_removal(member: &str, heir: Option<&str>) -> Result<()> {
     print_json_result(&json!({ "Member": member, "AuditTrailHeir": heir }))
@@ -93,7 +101,7 @@ async fn remove(node: &NodeArguments, member: &str, force: bool) -> Result<()> {
     let answer = node.connect().await?.api().remove(request).await.into_message();
     answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
     eprint_line(
-        "The member's disk still has the cluster's keys and CAs. Erase it.\n\
+        "The member's disk still has the cluster's keys and CAs. Erase it once its audit trail is safe.\n\
          If somebody else may get it, replace the secrets in its files, the root key, the members' \
          authority and the kit's CAs, in this order.\n\
          The commands are in docs/operate/members.md#if-somebody-else-may-get-a-disk.",

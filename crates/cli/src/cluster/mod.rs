@@ -120,6 +120,8 @@ pub enum ClusterCommand {
         #[arg(long = "allow-quorum-loss", alias = "force")]
         force: bool,
     },
+    /// End the warning about the disk of a machine that healing has removed, after you have erased it.
+    AcknowledgeDisk(MemberArguments),
     /// Transfer leadership to the given member; without one, away from the node you ask.
     TransferLeader {
         #[command(flatten)]
@@ -207,6 +209,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Settings(arguments) => settings::show(&arguments).await,
         ClusterCommand::AdoptSettings(config) => settings::adopt(&config).await,
         ClusterCommand::AcceptSettings(node) => settings::accept(&node).await,
+        ClusterCommand::AcknowledgeDisk(MemberArguments { node, member }) => {
+            member_removal::acknowledge_disk(&node, member).await
+        }
         ClusterCommand::Join(arguments) => join(arguments).await,
         ClusterCommand::Status(ShowNodeArguments { node, output }) => {
             print_status(&node, output).await

@@ -36,6 +36,7 @@ const CLUSTER: Sections = &[
         "Change members and settings",
         &[
             "remove",
+            "acknowledge-disk",
             "promote",
             "transfer-leader",
             "rotate-authority",

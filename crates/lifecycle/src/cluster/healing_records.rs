@@ -1,13 +1,17 @@
-//! Turns healing on, and puts each of its acts into the audit trail of every member.
+//! Turns healing on, and puts each of its acts into the audit trail of every member. A member that
+//! healing removes also goes into the list of disks that an operator must erase.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
 use keystead_audit::{Event, Parameters};
-use keystead_raft::{HealingAct, HealingOptions};
+use keystead_raft::{HealingAct, HealingOptions, Member};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{ChangeRemovedDisks, RemovedDisk};
+use keystead_state::{FORMER_MEMBERS_VERSION, View};
 use keystead_types::NodeId;
 
 /// A voter that has been silent for `dead_after` loses its vote to a successor.
@@ -19,6 +23,11 @@ pub fn enable_healing(region: &Arc<RegionServer>, dead_after: Duration) {
 
 async fn record_act(region: Weak<RegionServer>, act: HealingAct) -> Result<(), String> {
     let region = region.upgrade().ok_or("the node is stopping")?;
+    if let HealingAct::PassVote { dead: (id, _), .. }
+    | HealingAct::ConfirmDamagedMember { member: (id, _), has_moved: true } = &act
+    {
+        note_removed_disk(&region, *id).await?;
+    }
     let (name, details) = match act {
         HealingAct::PassVote { dead, successor: (id, name) } => {
             let details = about(dead).text_if_any("successorNodeId", &id.to_string());
@@ -31,6 +40,29 @@ async fn record_act(region: Weak<RegionServer>, act: HealingAct) -> Result<(), S
     };
     let event = Event::of_node(name, region.name(), clock::now(), details);
     region.replicate(event).await.map_err(|error| error.to_string())
+}
+
+async fn note_removed_disk(region: &RegionServer, id: NodeId) -> Result<(), String> {
+    let members = region.node().members();
+    let Some(leaving) = members.into_iter().find(|member| member.id == id) else { return Ok(()) };
+    let Member { name, address } = leaving.member;
+    if region.view().cluster_version() < FORMER_MEMBERS_VERSION {
+        tracing::warn!(%name, "healing removes a machine whose disk still has the cluster's keys: erase it");
+        return Ok(());
+    }
+    let added = Some(RemovedDisk { node_id: id.0, name, address });
+    let change = ChangeRemovedDisks { added, acknowledged: Vec::new() };
+    let noted = region.propose_system_checked(Operation::ChangeRemovedDisks(change)).await;
+    noted.map_err(|error| error.to_string())
+}
+
+/// Returns the disks of the machines that healing has removed, and that no operator has acknowledged.
+pub fn removed_disks(region: &RegionServer, view: &View) -> Vec<RemovedDisk> {
+    let mut disks = view.setup().map(|setup| setup.removed_disks.clone()).unwrap_or_default();
+    // A disk is noted before the removal, which may not have happened.
+    let members = region.node().members();
+    disks.retain(|disk| members.iter().all(|member| member.id.0 != disk.node_id));
+    disks
 }
 
 fn about((id, name): (NodeId, String)) -> Parameters {

@@ -15,6 +15,7 @@ use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller};
 use keystead_raft::{Confirmed, MemberClaim, NotConfirmed};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
+use keystead_state::FORMER_MEMBERS_VERSION;
 use keystead_state::proto::{self, command};
 use keystead_types::NodeId;
 
@@ -25,9 +26,6 @@ use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
-/// From this cluster version on, every member with a damaged database shows where it runs.
-const CLAIMANT_ID_VERSION: u32 = 14;
-
 /// Answers the requests of nodes that want to join or to be unsealed, and of `keystead recover`.
 pub struct MemberJoinHandler {
     region: Arc<RegionServer>,
@@ -96,7 +94,7 @@ impl JoinHandler for MemberJoinHandler {
         claimant: Option<ClaimantId>,
     ) -> Option<Result<Confirmed, NotConfirmed>> {
         // A node of 0.6.0 cannot show where it runs. It heals as before while it can still be a member.
-        let may_be_older = self.region.view().cluster_version() < CLAIMANT_ID_VERSION;
+        let may_be_older = self.region.view().cluster_version() < FORMER_MEMBERS_VERSION;
         let answers_at = move |address| match claimant {
             Some(claimant) => claimant.answers_at(address).boxed(),
             None => future::ready(may_be_older).boxed(),

@@ -31,7 +31,7 @@ pub use discovery::{
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
 pub use former_ids::{FormerIds, IdEnd};
-pub use healing_records::enable_healing;
+pub use healing_records::{enable_healing, removed_disks};
 pub(crate) use identity::{IDENTITY_DIR, certificate_to_pem};
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
 pub use identity::{StoredIdentity, ensure_ca, read_member_claim};

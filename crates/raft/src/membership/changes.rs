@@ -84,7 +84,7 @@ impl Core {
         match change {
             MembershipChange::Enrol { id, member, stays_learner, was_member: returning } => {
                 // A removed node may still have a certificate, so do not trust its own claim alone.
-                let was_here = returning || self.removed_members.contains(id);
+                let was_here = returning || self.was_removed(id);
                 if was_here && self.membership_status(id) == MembershipStatus::Absent {
                     return removed_error(id);
                 }

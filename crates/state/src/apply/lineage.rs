@@ -45,6 +45,7 @@ pub(super) fn record_change(next: &mut Transition<'_>, command: &Command, operat
 fn is_upkeep(command: &Command, operation: &Operation) -> bool {
     is_bookkeeping(command, operation)
         || matches!(operation, Operation::ChangeRenewal(op) if op.switch().is_none())
+        || matches!(operation, Operation::ChangeRemovedDisks(op) if op.acknowledged.is_empty())
         || matches!(
             operation,
             Operation::Tick(_)

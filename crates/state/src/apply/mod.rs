@@ -201,6 +201,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ChooseHistory(op) => lineage::choose_history(next, op),
         Operation::RecordDrill(_) => cluster::record_drill(next),
         Operation::RecordMachine(op) => setup::record_machine(next, op),
+        Operation::ChangeRemovedDisks(op) => setup::change_removed_disks(next, op),
         Operation::AcceptSettings(_) => setup::accept_settings(next),
         Operation::ResetTime(op) => clock::reset(next, op),
         Operation::SalvageKey(op) => salvage::add_key(next, op),

@@ -8,9 +8,12 @@ use std::collections::BTreeSet;
 use keystead_types::NodeId;
 
 use super::{OpResult, done, renewal};
-use crate::cluster_versions::SETUP_VERSION;
-use crate::proto::{Reason, RecordMachine, SetupRecord};
+use crate::cluster_versions::{FORMER_MEMBERS_VERSION, SETUP_VERSION};
+use crate::proto::{ChangeRemovedDisks, MachineRecord, Reason, RecordMachine, SetupRecord};
 use crate::transition::Transition;
+
+/// Beyond this many, the oldest former ids and removed disks are forgotten.
+const MAX_FORMER_MEMBERS: usize = 256;
 
 pub(super) fn record_machine(next: &mut Transition<'_>, op: &RecordMachine) -> OpResult {
     let mut record = current(next)?;
@@ -22,6 +25,12 @@ pub(super) fn record_machine(next: &mut Transition<'_>, op: &RecordMachine) -> O
         edited.retain(|name: &String| earlier.settings.get(name) != machine.settings.get(name));
         machine.accepted.clone_from(&earlier.accepted);
         machine.accepted.retain(|name| !edited.contains(name));
+    }
+    if next.view.cluster_version() >= FORMER_MEMBERS_VERSION {
+        if record.machine(NodeId(machine.node_id)).is_none() {
+            machine.accepted = inherited_differences(&record, &machine);
+        }
+        note_former_ids(&mut record, &op.members);
     }
     if record.machines.iter().any(|other| !op.members.contains(&other.node_id)) {
         renewal::retire_operator_issuer(next);
@@ -52,6 +61,44 @@ pub(super) fn accept_settings(next: &mut Transition<'_>) -> OpResult {
         machine.accepted = Vec::from_iter(record.differences(&machine.settings));
     }
     store(next, SetupRecord { machines, ..record })
+}
+
+pub(super) fn change_removed_disks(next: &mut Transition<'_>, op: &ChangeRemovedDisks) -> OpResult {
+    if next.view.cluster_version() < FORMER_MEMBERS_VERSION {
+        return Err(Reason::Malformed.into());
+    }
+    let mut record = current(next)?;
+    let disks = &mut record.removed_disks;
+    if let Some(added) = &op.added {
+        disks.retain(|disk| disk.node_id != added.node_id);
+        disks.push(added.clone());
+    }
+    disks.retain(|disk| !op.acknowledged.contains(&disk.node_id));
+    forget_oldest(disks);
+    store(next, record)
+}
+
+/// Returns the differences that an operator has accepted for an earlier id of the same machine, as far
+/// as their values have stayed the same.
+fn inherited_differences(record: &SetupRecord, machine: &MachineRecord) -> Vec<String> {
+    let mut inherited = BTreeSet::new();
+    for earlier in record.machines.iter().filter(|earlier| earlier.name == machine.name) {
+        let is_unchanged =
+            |name: &&String| earlier.settings.get(*name) == machine.settings.get(*name);
+        inherited.extend(earlier.accepted.iter().filter(is_unchanged).cloned());
+    }
+    inherited.into_iter().collect()
+}
+
+fn note_former_ids(record: &mut SetupRecord, members: &[u64]) {
+    record.former_ids.extend(record.machines.iter().map(|machine| machine.node_id));
+    // A report that was made just before a member joined may have named that member as a former one.
+    record.former_ids.retain(|id| !members.contains(id));
+    forget_oldest(&mut record.former_ids);
+}
+
+fn forget_oldest<T>(list: &mut Vec<T>) {
+    list.drain(..list.len().saturating_sub(MAX_FORMER_MEMBERS));
 }
 
 fn current(next: &Transition<'_>) -> Result<SetupRecord, Reason> {

@@ -1,7 +1,9 @@
 //! The cluster's settings follow the edits of its members, and outlast its machines.
 
 use keystead_state::proto::command::Operation;
-use keystead_state::proto::{AcceptSettings, MachineRecord, RecordMachine, SetupRecord};
+use keystead_state::proto::{
+    AcceptSettings, ChangeRemovedDisks, MachineRecord, RecordMachine, RemovedDisk, SetupRecord,
+};
 
 use crate::common::*;
 
@@ -91,4 +93,33 @@ fn new_machines_may_replace_a_ca() {
         node.run(Operation::RecordMachine(RecordMachine { machine, members: vec![node_id] }));
         assert_eq!(record(&node).settings[&name], digest);
     }
+}
+
+#[test]
+fn a_new_id_keeps_an_accepted_difference_of_its_machine() {
+    for (healed_value, stays_accepted) in [("5", true), ("7", false)] {
+        let mut node = cluster_with(Some("9"));
+        report(&mut node, 1, Some("5"), ALL);
+        node.run(Operation::AcceptSettings(AcceptSettings {}));
+        report(&mut node, 4, Some(healed_value), &[1, 2, 3, 4]);
+        report(&mut node, 2, Some("9"), &[2, 3, 4]);
+        assert_eq!(record(&node).machines[2].accepted == [NAME], stays_accepted);
+        assert_eq!(record(&node).former_ids, [1]);
+    }
+}
+
+#[test]
+fn a_removed_disk_is_listed_once_until_it_is_acknowledged() {
+    let mut node = cluster_with(None);
+    let mut change = |added: Option<u64>, acknowledged: &[u64]| -> Vec<u64> {
+        let added = added.map(|node_id| RemovedDisk { node_id, ..RemovedDisk::default() });
+        let change = ChangeRemovedDisks { added, acknowledged: acknowledged.to_vec() };
+        assert_eq!(node.run(Operation::ChangeRemovedDisks(change)), done());
+        node.reload();
+        record(&node).removed_disks.iter().map(|disk| disk.node_id).collect()
+    };
+    assert_eq!(change(Some(1), &[]), [1]);
+    assert_eq!(change(Some(1), &[]), [1]);
+    assert_eq!(change(Some(2), &[]), [1, 2]);
+    assert_eq!(change(None, &[1, 7]), [2]);
 }

@@ -1,11 +1,14 @@
 //! The cases in which healing must do nothing.
 
 use keystead_raft::{Confirmed, HUNG_DISK_AFTER, MemberClaim, NotConfirmed};
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{MachineRecord, RecordMachine};
 use keystead_types::{Incarnation, NodeId};
 use tokio::time::sleep;
 
 use super::site::{DEAD_AFTER, RETRY_INTERVAL, Site};
 use crate::sim::clients::try_create_account;
+use crate::sim::key_commands::propose_patiently;
 use crate::sim::network::HostId;
 use crate::sim::run::new_runtime;
 
@@ -60,6 +63,22 @@ fn a_claimant_at_another_address_waits_until_the_member_counts_as_dead() {
         assert_eq!(site.recorded_at(|_| true), None);
         sleep(DEAD_AFTER).await;
         assert_eq!(site.confirm_from(false, &claim).await, Ok(Confirmed::Elsewhere));
+    });
+}
+
+/// A member that heals may get a snapshot in place of the entries that removed earlier members.
+#[test]
+fn a_member_refuses_a_former_member_whose_removal_it_has_not_seen() {
+    with_three_members(async |site, leader| {
+        let host = &site.world.hosts[leader];
+        let node = &host.running_node().unwrap().node;
+        let former = NodeId(7);
+        for (id, is_removed) in [(former, false), (node.id(), true)] {
+            let machine = Some(MachineRecord { node_id: id.0, ..MachineRecord::default() });
+            let report = RecordMachine { machine, members: vec![id.0] };
+            propose_patiently(host, Operation::RecordMachine(report)).await.unwrap();
+            assert_eq!(node.peer_request_handler().is_removed(former), is_removed);
+        }
     });
 }
 

@@ -4,10 +4,12 @@ use std::path::Path;
 
 use keystead_health::{Condition, Finding, Place};
 use keystead_lifecycle::boot::DATABASE_DIR;
-use keystead_lifecycle::cluster::read_member_claim;
+use keystead_lifecycle::cluster::{read_member_claim, removed_disks};
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_raft::peer::HealingObstacle;
 use keystead_raft::{HUNG_DISK_AFTER, MemberClaim};
+use keystead_state::proto::RemovedDisk;
+use keystead_types::NodeId;
 
 use crate::health::facts::{Facts, privileged};
 use crate::readiness::Readiness;
@@ -76,6 +78,26 @@ pub(super) fn is_off(facts: &Facts<'_>) -> Option<Finding> {
              restart one node at a time.",
         )
     })
+}
+
+pub(super) fn disks_with_keys(facts: &Facts<'_>) -> Vec<Finding> {
+    removed_disks(&facts.served.server, facts.view).iter().map(disk_with_keys).collect()
+}
+
+fn disk_with_keys(disk: &RemovedDisk) -> Finding {
+    let RemovedDisk { node_id, name, address } = disk;
+    let id = NodeId(*node_id);
+    Finding::new(
+        Condition::RemovedDiskHasKeys,
+        format!(
+            "Healing has replaced the member {name} at {address}. Its disk still has the cluster's \
+             keys and CAs, and may have the issuer of its certificates."
+        ),
+        "Save the audit records that only this disk has, and erase it, unless a member uses it. If \
+         somebody else may get it, replace the secrets. Then acknowledge it.",
+    )
+    .with_subject(id.to_string())
+    .with_command(Place::Member, privileged(&format!("keystead cluster acknowledge-disk {id}")))
 }
 
 pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {

@@ -41,6 +41,7 @@ pub(super) fn in_memory(facts: &Facts<'_>) -> Vec<Finding> {
     // Members that heal, and disks that hang.
     found.extend(healing::disk_hangs(facts));
     found.extend(healing::is_off(facts));
+    found.extend(healing::disks_with_keys(facts));
 
     // Certificates.
     found.extend(renewal::in_memory(facts));
