@@ -144,7 +144,8 @@ def test_a_member_replaces_the_damaged_files_of_its_certificate():
         authority = node.data / "peer/authority.crt"
         trusted = authority.read_bytes()
         # The last flip is in the CA's own signature, which TLS does not check.
-        flips = [("node.key", 0.4), ("node.crt", 0.9), ("authority.crt", 0.5), ("authority.crt", 0.9)]
+        flips = [("node.key", 0.4), ("node.crt", 0.9)]
+        flips += [("authority.crt", 0.5), ("authority.crt", 0.9)]
         for name, at_share in flips:
             node.kill()
             flip_bit(node.data / "peer" / name, at_share)
