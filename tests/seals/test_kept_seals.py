@@ -191,6 +191,33 @@ def test_it_is_not_needed_while_the_node_runs(node, keeper):
         assert node.is_ready
 
 
+def checked_problems(node):
+    answer = json.loads(node.run("health", "--check-now", "--json").stdout)
+    return [one for one in answer["Findings"] if one["Severity"] != "Advice"]
+
+
+@pytest.mark.slow
+def test_health_asks_it_if_no_seal_file_fits(node, keeper):
+    with away(seal_file(node)):
+        assert checked_problems(node) == []
+        with keeper.away(node):
+            assert [one["Condition"] for one in checked_problems(node)] == ["SealLost"]
+        assert checked_problems(node) == []
+
+
+@pytest.mark.parametrize("keeper", [Token], ids=[Token.kind], indirect=True)
+def test_health_spends_no_attempt_after_a_wrong_pin(node, keeper):
+    with away(seal_file(node)):
+        assert checked_problems(node) == []
+    # The seal file opens the node, but the node also logs in to the token, to keep that seal open.
+    with keeper.wrong_secret(node):
+        node.restart().await_logged("some seals of the cluster cannot be used")
+        with away(seal_file(node)):
+            found = {one["Condition"]: one for one in checked_problems(node)}
+    assert "has counted a wrong PIN" in found["WouldNotStart"]["Cause"]
+    node.restart()
+
+
 @pytest.mark.matrix
 def test_it_is_waited_for(node, keeper):
     """Also where people have no seal."""
