@@ -1,8 +1,8 @@
 """Doubts each OK of `keystead health`.
 
-A round damages running members, asks for their health, and takes the next step of each finding until
-the answer is OK. Then it stops and starts all members. The judge is a client: each member must decrypt
-every ciphertext that the cluster has ever returned.
+A round damages running members, asks for their health, and takes the next step of each finding
+until the answer is OK. Then it stops and starts all members. The judge is a client: each member
+must decrypt every ciphertext that the cluster has ever returned.
 """
 
 import collections
@@ -18,11 +18,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from support.cluster import SETTLE_SECONDS, Cluster, Member
-from support.node import Server, binary, clean_environment
-
 from monitoring import damages
 from monitoring.damages import Damage
+from support.cluster import SETTLE_SECONDS, Cluster, Member
+from support.node import Server, binary, clean_environment
 
 Finding = dict[str, Any]
 REPAIR_SECONDS = 120

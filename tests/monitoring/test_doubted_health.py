@@ -1,4 +1,4 @@
-"""After an OK of `keystead health`, the cluster survives a restart. `scripts/long doubted-health`."""
+"""After an OK of `keystead health`, the cluster survives a restart."""
 
 import collections
 import os

@@ -10,10 +10,6 @@ import ssl
 import threading
 
 import pytest
-from support import health
-from support.cluster import running
-from support.node import Server, eventually, serving
-
 from monitoring import damages
 from monitoring.doubting import (
     World,
@@ -23,6 +19,9 @@ from monitoring.doubting import (
     recover_as_proposed,
 )
 from monitoring.test_health import load
+from support import health
+from support.cluster import running
+from support.node import Server, eventually, serving
 
 
 @pytest.fixture(scope="module")

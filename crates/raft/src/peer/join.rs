@@ -5,6 +5,8 @@
 //! exported from this connection (RFC 8446, section 7.5). A man in the middle has a separate
 //! connection to each side, so a proof that it relays is invalid.
 
+pub(super) mod confirmation;
+
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,10 +38,7 @@ use zeroize::Zeroizing;
 use super::member_state::{self, OutgoingState, StateCaller};
 use super::proto::join_client::JoinClient;
 use super::proto::state_part::Part;
-use super::{
-    ClaimantId, ClusterIdentity, confirmation_request, is_member_certificate, member_dns_name,
-    proto, tls,
-};
+use super::{ClaimantId, ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
 use crate::healing::{Confirmed, NotConfirmed};
 use crate::membership::member_claim::MemberClaim;
 
@@ -583,9 +582,7 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::ConfirmMemberResponse>, Status> {
         let (binding, secret) = self.authenticate(&request, &request.get_ref().proof, &[])?;
         let proof = secret.prove(RESPONDER_LABEL, &binding);
-        confirmation_request::answer(&*self.handler, request.into_inner(), proof)
-            .await
-            .map(Response::new)
+        confirmation::answer(&*self.handler, request.into_inner(), proof).await.map(Response::new)
     }
 
     async fn unseal(

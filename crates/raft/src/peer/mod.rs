@@ -7,7 +7,6 @@
 
 mod claimant;
 mod client;
-mod confirmation_request;
 mod connector;
 mod convert;
 mod identify;
@@ -29,8 +28,8 @@ pub use crate::healing::HealingObstacle;
 pub use crate::membership::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use claimant::ClaimantId;
 pub use client::GrpcTransport;
-pub use confirmation_request::{ClaimAnswer, ask_for_confirmation};
 pub use identify::{ShownIdentity, identify, is_sealed_at};
+pub use join::confirmation::{ClaimAnswer, ask_for_confirmation};
 pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;
 pub use member_state::{MemberState, OutgoingState, StateCaller};

@@ -6,12 +6,15 @@ use futures::future::BoxFuture;
 use keystead_types::{ClusterId, Incarnation, NodeId};
 use tonic::Status;
 
-use super::claimant::ClaimantId;
-use super::join::{self, CALLER_LABEL, JoinHandler, JoinRequestError, JoinSecret, RESPONDER_LABEL};
-use super::proto::refusal::Kind;
-use super::{ClusterIdentity, proto};
+use super::{
+    CALLER_LABEL, JoinHandler, JoinRequestError, JoinSecret, RESPONDER_LABEL, await_response,
+    connect,
+};
 use crate::healing::{Confirmed, HealingObstacle};
 use crate::membership::member_claim::MemberClaim;
+use crate::peer::claimant::ClaimantId;
+use crate::peer::proto::refusal::Kind;
+use crate::peer::{ClusterIdentity, proto};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClaimAnswer {
@@ -37,7 +40,7 @@ pub fn ask_for_confirmation<'a>(
     claimant: ClaimantId,
 ) -> BoxFuture<'a, Result<ClaimAnswer, JoinRequestError>> {
     Box::pin(async move {
-        let (mut client, binding) = join::connect(address).await?;
+        let (mut client, binding) = connect(address).await?;
         let request = proto::ConfirmMemberRequest {
             proof: secret.prove(CALLER_LABEL, &binding),
             cluster_id: claim.cluster_identity.cluster.bytes().to_vec().into(),
@@ -47,7 +50,7 @@ pub fn ask_for_confirmation<'a>(
             watermark: claim.watermark.clone().into(),
             process: claimant.0.to_vec().into(),
         };
-        let answer = join::await_response(client.confirm_member(request)).await?;
+        let answer = await_response(client.confirm_member(request)).await?;
         if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
