@@ -35,6 +35,8 @@ jobs:
           - {check: restores 30, minutes: 180}
           - {check: site-losses 50, minutes: 180}
           - {check: ten-years, minutes: 300}
+          - {check: doubted-health, minutes: 120}
+          - {check: models, minutes: 60}
           # Ten minutes for each of twelve targets.
           - {check: fuzz 10, minutes: 240}
           - {check: erasure, minutes: 120}
