@@ -614,6 +614,7 @@ pub(super) fn self_signed_server_config(name: &str) -> Result<Arc<ServerConfig>,
         .with_no_client_auth()
         .with_single_cert(vec![made.cert.der().clone()], key.into())?;
     config.alpn_protocols = vec![b"h2".to_vec()];
+    config.key_log = tls::key_log();
     tls::assert_approved(config.fips());
     Ok(Arc::new(config))
 }
@@ -653,6 +654,7 @@ pub(super) fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
         .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
+    config.key_log = tls::key_log();
     tls::assert_approved(config.fips());
     Ok(Arc::new(config))
 }

@@ -425,7 +425,7 @@ fn server_config(
 
 /// Lets a test read the traffic between the nodes of a development build.
 #[expect(clippy::disallowed_types, reason = "a release build never takes the first branch")]
-fn key_log() -> Arc<dyn rustls::KeyLog> {
+pub(super) fn key_log() -> Arc<dyn rustls::KeyLog> {
     if keystead_test_hooks::logs_tls_keys() {
         Arc::new(rustls::KeyLogFile::new())
     } else {
