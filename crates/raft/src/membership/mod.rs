@@ -4,6 +4,7 @@ pub(crate) mod changes;
 pub(crate) mod cluster_identity;
 pub(crate) mod copies;
 pub(crate) mod enrol;
+mod former_members;
 pub(crate) mod member;
 pub(crate) mod member_claim;
 pub(crate) mod member_info;

@@ -8,8 +8,6 @@ use keystead_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 
-use crate::node_core::Core;
-use crate::requests::MembershipStatus;
 use crate::traits::{Batch, Column, Store};
 use crate::types::StoredMembership;
 
@@ -24,20 +22,6 @@ pub(crate) struct RemovedMembers(Mutex<BTreeSet<u64>>);
 struct RemovedMembersProto {
     #[prost(fixed64, repeated, tag = "1")]
     ids: Vec<u64>,
-}
-
-impl Core {
-    /// Whether a node was a member, and is none now. A member that began with a snapshot, as one that
-    /// has healed may, has not seen the earlier removals, and knows them only from the state.
-    pub(crate) fn was_removed(&self, id: NodeId) -> bool {
-        self.removed_members.contains(id)
-            || (self.membership_status(id) == MembershipStatus::Absent
-                && self
-                    .view_publisher
-                    .view()
-                    .setup()
-                    .is_some_and(|setup| setup.former_ids.contains(&id.0)))
-    }
 }
 
 impl RemovedMembers {
