@@ -101,7 +101,8 @@ impl Answer {
     /// A member that one member misses and another reaches needs no start.
     fn explain_broken_links(&mut self) {
         for finding in &mut self.findings {
-            let is_reached = finding.member.as_ref().is_some_and(|it| self.reached.contains(it));
+            let is_reached =
+                finding.member.as_ref().is_some_and(|name| self.reached.contains(name));
             if finding.is(Condition::MemberUnreachable) && is_reached {
                 finding.cause.push_str(" It runs, and answers another member.");
                 BROKEN_LINK_ADVICE.clone_into(&mut finding.next);
@@ -159,7 +160,7 @@ impl Answer {
         })
     }
 
-    /// Returns the form for other members and for commands, which also has the fields that nobody prints.
+    /// Encodes the answer for other members and for commands. It adds the fields that `--json` omits.
     pub fn encode(&self) -> Vec<u8> {
         let mut json = self.to_json();
         for (field, members) in [("Checking", &self.checking), ("Reached", &self.reached)] {

@@ -151,7 +151,8 @@ impl Finding {
     pub fn alert(&self) -> &'static str {
         let condition = self.known_condition();
         // Only a condition that is always critical is sure to have a critical rule.
-        let has_critical_rule = condition.is_some_and(|one| one.severity() == Severity::Critical);
+        let has_critical_rule =
+            condition.is_some_and(|listed| listed.severity() == Severity::Critical);
         match (self.severity, condition.and_then(Condition::own_alert)) {
             (Severity::Advice, _) => "none",
             (Severity::Critical, Some(own)) if has_critical_rule => own,

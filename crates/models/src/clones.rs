@@ -30,7 +30,7 @@ struct Bounds {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
-    /// A member judges a process anew at each call.
+    /// A member forgets its verdict, and checks the caller again at each call.
     ForgetVerdicts,
     /// A member keeps one verdict for each node id, and not one for each process.
     JudgeIds,
@@ -226,10 +226,16 @@ impl Model for Clones {
                 state.broken_promise != Some(ORIGINAL_ADMITTED)
             }),
             Property::always(STOPS_NOBODY, |_, state: &State| {
-                !state.members.iter().any(|one| one.has_stopped && one.past.has_heard_original)
+                !state
+                    .members
+                    .iter()
+                    .any(|member| member.has_stopped && member.past.has_heard_original)
             }),
             Property::sometimes("a refused clone outlasts its original", |_, state: &State| {
-                state.members.iter().any(|one| one.past.has_refused_clone && one.is_cut_off)
+                state
+                    .members
+                    .iter()
+                    .any(|member| member.past.has_refused_clone && member.is_cut_off)
             }),
             // The manual names these two limits.
             Property::sometimes("a clone passes for a member that moved", |_, state: &State| {

@@ -19,15 +19,16 @@ pub struct KnownCertificates(BTreeMap<PathBuf, Vec<CertificateDer<'static>>>);
 
 impl KnownCertificates {
     /// Reads a PEM file, and returns whether it has a damaged copy of a certificate that it had
-    /// before. Otherwise remembers its certificates. Whoever loads the file reports all other faults.
+    /// before. Otherwise remembers its certificates. The loader of the file reports all other faults.
     pub fn finds_damage_in(&mut self, file: &Path) -> bool {
         let Ok(text) = read_pem(file) else { return false };
         let Ok(found) = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() else {
             return false;
         };
         let known = self.0.entry(file.to_owned()).or_default();
-        let mut new = found.iter().filter(|one| !known.contains(one));
-        if new.any(|one| known.iter().any(|earlier| is_almost_equal(one, earlier))) {
+        let mut new = found.iter().filter(|certificate| !known.contains(certificate));
+        if new.any(|certificate| known.iter().any(|earlier| is_almost_equal(certificate, earlier)))
+        {
             return true;
         }
         // A file that is being written may be empty for a moment.

@@ -73,7 +73,7 @@ impl HealthArguments {
         Ok(answer)
     }
 
-    /// With `--must-answer`, tries until the time is up, so that the restart of a node pages nobody.
+    /// With `--must-answer`, this retries until the timeout, so that a short restart raises no alert.
     async fn ask_first(&self, check_id: Option<u64>) -> Result<(AdminClient, Answer)> {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         loop {

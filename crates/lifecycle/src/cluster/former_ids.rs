@@ -1,7 +1,7 @@
 //! What a data directory knows about the node ids that it has had, in the file `former-ids`.
 //!
 //! The file stays when the database is set aside. So the new id finds the member whose role it takes,
-//! and a copy that was refused stays refused, whoever restarts.
+//! and a copy that was refused stays refused after the restart of any node.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ const FILE_NAME: &str = "former-ids";
 pub enum IdEnd {
     /// The directory has lost its database, or has set it aside.
     Replaced,
-    /// It has healed away from the member's recorded address, and has not got its place yet. It may be a copy.
+    /// The node has healed at another address, and has not replaced its old id yet. It may be a copy.
     Moved,
     /// The members have shown that the directory is a copy.
     Clone,

@@ -124,7 +124,7 @@ impl OwnPlace {
                 id: former.id,
                 is_voter: former.is_voter,
                 answers: node.is_reachable(former.id).await,
-                // Whoever turns healing off decides for the node.
+                // With healing off, the node does not wait for `cluster.heal_after`.
                 is_dead: node.counts_as_dead(former.id) || !node.is_healing_enabled(),
             }
         });

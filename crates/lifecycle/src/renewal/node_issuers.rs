@@ -72,7 +72,8 @@ impl MachineIssuer {
         let view = region.view();
         let names = &installed.first()?.names;
         let mut all = view.operators().renewal().node_issuers.iter();
-        let stored = all.find(|one| one.root == root_of(installed) && one.names == *names)?;
+        let stored =
+            all.find(|issuer| issuer.root == root_of(installed) && issuer.names == *names)?;
         let ca = SigningCa::decrypt(region, stored.ca.as_ref()?).ok()?;
         let issuer = Self { ca, is_local: false, root: stored.root.clone(), names: names.clone() };
         issuer.suits(installed).then_some(issuer)
@@ -184,7 +185,7 @@ pub(super) async fn drop_from_state(
     }
     let members = region.node().status().members;
     let is_member = |host: &str| {
-        members.iter().map(|one| &one.member).any(|member| {
+        members.iter().map(|status| &status.member).any(|member| {
             let address = member.address.rsplit_once(':').map(|(host, _port)| host);
             member.name == host || address == Some(host)
         })

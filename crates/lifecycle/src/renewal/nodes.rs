@@ -249,7 +249,7 @@ impl NodeRenewal {
         host: &str,
         served: &[CertificateFacts],
     ) -> Result<(), RenewalError> {
-        let chain = served.iter().map(|one| one.der.to_vec()).collect();
+        let chain = served.iter().map(|certificate| certificate.der.to_vec()).collect();
         let new = NodeCertificate { host: host.to_owned(), chain };
         // Two machines with one name must not take turns in replacing the record.
         let was_recorded = self.recorded.lock().as_ref() == Some(&new);
@@ -263,13 +263,13 @@ impl NodeRenewal {
     }
 
     /// A machine that has lost its data directory has no issuer, and its installed certificate may
-    /// have expired. Its last renewal serves until somebody installs a folder.
+    /// have expired. The node serves its last renewal until an operator installs a folder.
     fn adopt_recorded(&self, view: &View, host: &str, installed: &[CertificateFacts]) {
         if check_fit(&self.renewed.load(), installed).is_ok() {
             return;
         }
         let mut all = view.operators().renewal().node_certificates.iter();
-        let Some(recorded) = all.find(|one| one.host == host) else { return };
+        let Some(recorded) = all.find(|record| record.host == host) else { return };
         let chain = recorded.chain.iter().filter_map(|der| CertificateFacts::parse(der));
         let chain = Vec::from_iter(chain);
         if chain != installed

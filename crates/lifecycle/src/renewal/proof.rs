@@ -32,7 +32,7 @@ pub(super) fn check_new(
 ) -> Result<(), Flaw> {
     check_signature(chain)?;
     check_fit(chain, installed)?;
-    require(chain.iter().all(|one| one.is_valid_at(now)), Flaw::Dates)
+    require(chain.iter().all(|certificate| certificate.is_valid_at(now)), Flaw::Dates)
 }
 
 /// Proves what depends neither on the clock nor on the installed files.

@@ -55,7 +55,8 @@ struct Barrier {
 
 impl Barrier {
     fn new(bounds: Bounds, mistake: Option<Mistake>) -> Self {
-        let memberships = bounds.raft.memberships.iter().map(|one| one.to_product(None)).collect();
+        let memberships =
+            bounds.raft.memberships.iter().map(|membership| membership.to_product(None)).collect();
         Self { bounds, mistake, memberships }
     }
 }

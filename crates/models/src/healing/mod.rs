@@ -1,6 +1,6 @@
 //! The healing of a member with a damaged database (`crates/raft/src/healing`, decision 19).
 //!
-//! The model follows one member's name. Its machine may stop and be damaged, and somebody may start a
+//! The model follows one member's name. Its machine may stop and be damaged, and an operator may start a
 //! copy of that machine, with a torn database, at another address. The other voters keep a quorum, and
 //! change the membership in one step. A node's own copy of the membership may lag.
 
@@ -18,11 +18,11 @@ const COPY: usize = 1;
 
 const ORIGINAL_STAYS: &str =
     "a copy evicts only an original that was silent for cluster.heal_after";
-const STAYS_REFUSED: &str = "a copy that was refused beside its original evicts nobody";
+const STAYS_REFUSED: &str = "a copy that was refused beside its original removes no member";
 const VOTE_RETURNS: &str = "once all is calm, a running node has the name's vote";
 const OLD_IDS_LEAVE: &str =
     "once all is calm, the name has a member, and none of its members is dead";
-const KEEPS_VOTE: &str = "the name neither loses its vote nor gains one by itself";
+const KEEPS_VOTE: &str = "healing neither takes a vote from a member nor gives it one";
 const KEEPS_LAST_COPY: &str = "no node sets aside a log entry that the cluster lacks";
 
 type Id = u8;
@@ -38,7 +38,7 @@ struct Bounds {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
-    /// The logic of release 0.6.0. Nobody looks where a claimant runs, a refusal is forgotten, and a new
+    /// The logic of release 0.6.0. No member checks the caller's address, a refusal is forgotten, and a new
     /// id asks for the role in its settings.
     Release060,
     /// A copy does not store that it was refused.

@@ -51,7 +51,8 @@ impl State {
         if self.has_living_namesake(id) {
             return;
         }
-        let namesakes: Vec<Id> = self.membership.keys().copied().filter(|one| *one != id).collect();
+        let namesakes: Vec<Id> =
+            self.membership.keys().copied().filter(|other_id| *other_id != id).collect();
         namesakes.into_iter().for_each(|namesake| self.remove(asker, namesake));
         self.membership.insert(id, Member { is_voter: true, address: asker });
     }
@@ -80,7 +81,8 @@ impl State {
             membership.keys().copied().filter(|id| !self.answers(*id)).collect()
         };
         let found_by_others = silent(&self.membership);
-        let found: Vec<_> = self.machines.iter().map(|one| silent(&one.membership)).collect();
+        let found: Vec<_> =
+            self.machines.iter().map(|machine| silent(&machine.membership)).collect();
         self.dead.extend(found_by_others);
         for (machine, found) in self.machines.iter_mut().zip(found) {
             if machine.answers() {

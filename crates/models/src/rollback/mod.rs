@@ -38,7 +38,7 @@ struct Bounds {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
-    /// A starting node takes part although nobody has answered.
+    /// A starting node votes and accepts entries before any member has answered.
     StartWithoutMajority,
     /// The leader holds a member to entries that are not committed yet.
     CountUncommitted,
@@ -262,7 +262,8 @@ impl Model for Rollback {
                 state.rollbacks() > 0 || !(state.has(Status::Forked) || state.has(Status::Refused))
             }),
             Property::always(ONLY_OLD_DISKS_REFUSED, |_, state: &State| {
-                let mut refused = state.members.iter().filter(|one| one.status == Status::Refused);
+                let mut refused =
+                    state.members.iter().filter(|member| member.status == Status::Refused);
                 refused.all(|member| member.snapshot == Snapshot::Restored)
             }),
             Property::always(ONE_ROLLBACK_SURVIVED, |_, state: &State| {

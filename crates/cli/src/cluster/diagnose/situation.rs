@@ -50,7 +50,9 @@ pub fn to_json(
     }
     let own_finding = |condition: Condition| {
         let mut findings = health.iter().flat_map(|answer| &answer.findings);
-        findings.find(|one| one.is(condition) && one.member.as_deref() == Some(name)).cloned()
+        findings
+            .find(|finding| finding.is(condition) && finding.member.as_deref() == Some(name))
+            .cloned()
     };
     let describe = |situation: &Condition| {
         let listed = Finding::of(*situation);

@@ -58,7 +58,8 @@ impl Comparison {
     async fn make(node: &Node, secret: &JoinSecret) -> Self {
         let mut others = node.members();
         others.retain(|member| member.id != node.id());
-        let answers = join_all(others.iter().map(|it| greet(&it.member.address, secret))).await;
+        let answers =
+            join_all(others.iter().map(|other| greet(&other.member.address, secret))).await;
         let accepting = answers.iter().filter(|answer| answer.is_ok()).count();
         let mut rejecting = Vec::new();
         for (other, answer) in others.into_iter().zip(answers) {
