@@ -48,7 +48,7 @@ class IssuerSearch:
         header = part(io.BytesIO(backup.read_bytes()[MAGIC_AND_VERSION:]), 4)
         self.cluster = fields(header)[0]
         check_value = derive(seal, "seal-check", b"", 16)
-        [record] = [fields(one) for one in fields(header) if check_value in fields(one)]
+        [record] = [fields(field) for field in fields(header) if check_value in fields(field)]
         roots = opened(seal, "root", self.cluster + record[0], record[-1])
         self.roots = [roots[start : start + 32] for start in range(0, len(roots), 32)]
 
@@ -60,17 +60,21 @@ class IssuerSearch:
 
     def in_message(self, message):
         texts = [message]
-        for one in nested(message):
-            texts += [self.open(b"credential", binding, one) or b"" for binding in BINDINGS]
+        for field in nested(message):
+            texts += [self.open(b"credential", binding, field) or b"" for binding in BINDINGS]
         whole = b"".join(texts)
-        return {host for host, traces in self.traces.items() if any(it in whole for it in traces)}
+        return {
+            host for host, traces in self.traces.items() if any(trace in whole for trace in traces)
+        }
 
     def in_backup(self, file):
         _, records = decrypted(file.read_bytes(), self.seal)
         return {host for _, row in split(records) for host in self.in_message(row)}
 
     def in_archive(self, place):
-        bases, segments = (list(place.glob(f"archive-*/**/*.{it}")) for it in ("backup", "segment"))
+        bases, segments = (
+            list(place.glob(f"archive-*/**/*.{kind}")) for kind in ("backup", "segment")
+        )
         commands = [command for segment in segments for command in self.commands(segment)]
         assert bases and commands
         return set().union(*map(self.in_backup, bases), *map(self.in_message, commands))

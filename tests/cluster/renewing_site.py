@@ -82,7 +82,9 @@ class Site(Cluster):
     def issuers(self):
         """Returns the issuer of each machine in the newest folders."""
         files = self.newest.glob("machines/*/secrets.enc")
-        return {it.parent.name: machine_secrets.read(it, PASSPHRASE)["issuer"] for it in files}
+        return {
+            file.parent.name: machine_secrets.read(file, PASSPHRASE)["issuer"] for file in files
+        }
 
     def take_step(self, _place, words):
         """Runs a command of a health finding."""

@@ -60,7 +60,7 @@ def test_a_torn_copy_waits_while_its_original_is_down_and_then_stays_refused():
             original.start()
             await_output(copy, IS_CLONE)
 
-            # Nobody who has seen both is left.
+            # No process that has seen both machines is left.
             copy.kill()
             cluster.kill()
             cluster.settings = {"cluster": HEAL}
@@ -169,13 +169,15 @@ def test_health_reports_the_disk_of_a_removed_machine_until_it_is_acknowledged()
         health.follow(second, finding)
         health.see_end(successor, "RemovedDiskHasKeys")
         records = audit_trail.parse_lines(second.run("audit", "export").stdout)
-        assert dead_id in str([one for one in records if one["eventName"] == "AcknowledgeDisk"][-1])
+        assert dead_id in str(
+            [record for record in records if record["eventName"] == "AcknowledgeDisk"][-1]
+        )
 
 
 def assert_advises_to_keep_the_folder(node):
     def advice():
         found = health.findings(node, "DataSetAside")
-        return [one for one in found if "until this node serves" not in one["Next"]]
+        return [finding for finding in found if "until this node serves" not in finding["Next"]]
 
     eventually(advice, SETTLE_SECONDS, node.last_words)
     [finding] = advice()
@@ -251,9 +253,9 @@ def test_a_healed_member_keeps_its_strict_archive_and_its_accepted_settings(tmp_
 
         def switches():
             records = audit_trail.parse_lines(witness.run("audit", "export").stdout)
-            found = (one for one in records if one["eventName"] == "SetStrictArchive")
-            details = (one["serviceEventDetails"] for one in found)
-            return [(one["nodeId"], one["strict"]) for one in details]
+            found = (record for record in records if record["eventName"] == "SetStrictArchive")
+            details = (record["serviceEventDetails"] for record in found)
+            return [(detail["nodeId"], detail["strict"]) for detail in details]
 
         eventually(lambda: (old_id, "off") in switches(), SETTLE_SECONDS, switches)
         assert switches().index((node.node_id, "on")) < switches().index((old_id, "off"))

@@ -132,10 +132,12 @@ class World:
         had_findings = False
         while (answer := self.health())["Status"] != "OK":
             had_findings = True
-            problems = [one for one in answer["Findings"] if one["Severity"] != "Advice"]
+            problems = [
+                finding for finding in answer["Findings"] if finding["Severity"] != "Advice"
+            ]
             stays = f"health stays at {problems}, and cannot ask {answer['NotAsked']}"
             assert time.monotonic() < deadline, self.describe(stays)
-            actionable = [one for one in problems if one["Condition"] not in PASSING]
+            actionable = [finding for finding in problems if finding["Condition"] not in PASSING]
             self.take_next_steps(actionable)
             if not actionable:
                 self.attend_to_silent_members()
@@ -144,8 +146,8 @@ class World:
         return had_findings
 
     def take_next_steps(self, findings: list[Finding]) -> None:
-        damaged = [one for one in findings if one["Condition"] == "DatabaseDamaged"]
-        others = [one for one in findings if one not in damaged]
+        damaged = [finding for finding in findings if finding["Condition"] == "DatabaseDamaged"]
+        others = [finding for finding in findings if finding not in damaged]
         # A node with a wrong configuration must not be restarted, so that is corrected first.
         for finding in others or damaged:
             line = f"{finding['Condition']} on {finding['Member']}: {finding['Cause']}"
@@ -176,13 +178,13 @@ class World:
     def move_member_certificate_away(self, node: Member) -> None:
         """Leaves the restart to the end of the round."""
         shutil.rmtree(node.data / "peer")
-        for damage in self.damages:
-            if damage.node is node and damage.kind == "data file":
+        for damage in self.damages_of(node):
+            if damage.kind == "data file":
                 damage.undo = None
 
     def correct_what_is_named(self, finding: Finding) -> None:
-        own = [it for it in self.damages if it.node is self.node_of(finding) and it.undo]
-        named = [it for it in own if any(clue in finding["Cause"] for clue in it.clues)]
+        own = [damage for damage in self.damages_of(self.node_of(finding)) if damage.undo]
+        named = [damage for damage in own if any(clue in finding["Cause"] for clue in damage.clues)]
         if named:
             self.undo(named)
             return
@@ -233,7 +235,7 @@ class World:
             if not node.is_running:
                 assert self.has_damaged_data(node), self.describe(f"{node.name} has ended")
                 self.counts["nodes that had ended"] += 1
-                self.undo([damage for damage in self.damages if damage.node is node])
+                self.undo(self.damages_of(node))
                 if not self.comes_back(node):
                     self.recover(node)
 
@@ -272,7 +274,10 @@ class World:
                 damage.undo = None
 
     def has_damaged_data(self, node: Member) -> bool:
-        return any(it.node is node and it.kind in ("database", "data file") for it in self.damages)
+        return any(damage.kind in ("database", "data file") for damage in self.damages_of(node))
+
+    def damages_of(self, node: Member) -> list[Damage]:
+        return [damage for damage in self.damages if damage.node is node]
 
     def node_of(self, finding: Finding) -> Member:
         [node] = [node for node in self.cluster.nodes if node.name == finding["Member"]]

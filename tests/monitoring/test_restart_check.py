@@ -31,8 +31,8 @@ def members(tmp_path_factory):
 
 
 def problems(answer):
-    found = [one for one in answer["Findings"] if one["Severity"] != "Advice"]
-    return {(one["Condition"], one["Member"]) for one in found}
+    found = [finding for finding in answer["Findings"] if finding["Severity"] != "Advice"]
+    return {(finding["Condition"], finding["Member"]) for finding in found}
 
 
 def flip_bit_in_write_ahead_log(node):
@@ -90,7 +90,7 @@ def test_each_damaged_file_has_its_finding(members):
     (node.data / "peer").mkdir()
     (node.data / "peer/node.crt").write_text("damaged")
     found = health.findings(asked, "WouldNotStart")
-    assert {(one["Subject"], one["Severity"]) for one in found} == {
+    assert {(finding["Subject"], finding["Severity"]) for finding in found} == {
         (None, "Warning"),
         ("peer", "Critical"),
     }
@@ -174,7 +174,7 @@ def test_a_rolling_restart_under_checks_raises_nothing_critical(members):
     answers = [answer for watcher in watchers for answer in watcher.result()]
     assert any(answer["Asked"] and answer["Status"] != "OK" for answer in answers)
     seen = [finding for answer in answers for finding in answer["Findings"]]
-    assert [one for one in seen if one["Severity"] == "Critical"] == []
+    assert [finding for finding in seen if finding["Severity"] == "Critical"] == []
     health.see_none(members.nodes[0])
 
 
@@ -200,11 +200,13 @@ def test_a_node_without_a_quorum_names_the_sealed_members():
 
         def advises_unsealing():
             situations = health.diagnosis(first)["Situations"]
-            return any("sealed: node-2, node-3" in one["Meaning"] for one in situations)
+            return any("sealed: node-2, node-3" in situation["Meaning"] for situation in situations)
 
         eventually(advises_unsealing, 60, lambda: str(health.diagnosis(first)["Situations"]))
         assert "keystead unseal" in health.findings(first, "NoQuorum")[0]["Next"]
-        assert [one["Reason"] for one in health.ask(first)["NotAsked"]] == ["it is sealed"] * 2
+        assert [member["Reason"] for member in health.ask(first)["NotAsked"]] == [
+            "it is sealed"
+        ] * 2
         for node in others:
             node.done("unseal", "--automatic")
         cluster.settle()

@@ -193,7 +193,7 @@ def test_it_is_not_needed_while_the_node_runs(node, keeper):
 
 def checked_problems(node):
     answer = json.loads(node.run("health", "--check-now", "--json").stdout)
-    return [one for one in answer["Findings"] if one["Severity"] != "Advice"]
+    return [finding for finding in answer["Findings"] if finding["Severity"] != "Advice"]
 
 
 @pytest.mark.slow
@@ -201,7 +201,7 @@ def test_health_asks_it_if_no_seal_file_fits(node, keeper):
     with away(seal_file(node)):
         assert checked_problems(node) == []
         with keeper.away(node):
-            assert [one["Condition"] for one in checked_problems(node)] == ["SealLost"]
+            assert [finding["Condition"] for finding in checked_problems(node)] == ["SealLost"]
         assert checked_problems(node) == []
 
 
@@ -213,7 +213,7 @@ def test_health_spends_no_attempt_after_a_wrong_pin(node, keeper):
     with keeper.wrong_secret(node):
         node.restart().await_logged("some seals of the cluster cannot be used")
         with away(seal_file(node)):
-            found = {one["Condition"]: one for one in checked_problems(node)}
+            found = {finding["Condition"]: finding for finding in checked_problems(node)}
     assert "has counted a wrong PIN" in found["WouldNotStart"]["Cause"]
     node.restart()
 

@@ -69,7 +69,8 @@ impl<M: Model> Model for OnePromise<M> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let holds = |one: &Self, state: &M::State| (one.property.condition)(&one.model, state);
+        let holds =
+            |checked: &Self, state: &M::State| (checked.property.condition)(&checked.model, state);
         vec![Property::always(self.property.name, holds)]
     }
 }

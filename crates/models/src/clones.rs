@@ -161,7 +161,8 @@ impl Model for Clones {
         }
         let may_restart = state.restarts < self.bounds.restarts;
         for process in [Process::Original, Process::Clone] {
-            let reached = (0..state.members.len()).filter(|at| state.members[*at].reaches(process));
+            let reached = (0..state.members.len())
+                .filter(|position| state.members[*position].reaches(process));
             actions.extend(reached.map(|member| Action::Call { caller: process, member }));
             if state.members[0].verdicts[process as usize] == Some(false) {
                 actions.push(Action::Enrol(process));

@@ -59,7 +59,7 @@ pub struct NameConstraints {
 impl NameConstraints {
     fn of(certificate: &X509Certificate<'_>) -> Option<Self> {
         let mut extensions = certificate.extensions().iter();
-        let found = extensions.find(|one| one.oid == OID_X509_EXT_NAME_CONSTRAINTS)?;
+        let found = extensions.find(|extension| extension.oid == OID_X509_EXT_NAME_CONSTRAINTS)?;
         Some(Self {
             der: found.value.to_vec(),
             is_critical: found.critical,

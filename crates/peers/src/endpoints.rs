@@ -24,9 +24,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// Returns where other Regions reach the present members: at the hosts that those advertise.
 pub(crate) fn own_endpoints(region: &RegionServer, view: &View) -> Vec<String> {
     let members = region.node().members();
-    let endpoints = members.iter().filter_map(|one| {
-        let port = view.setup()?.machine(one.id)?.region_port;
-        let (host, _) = one.member.address.rsplit_once(':')?;
+    let endpoints = members.iter().filter_map(|status| {
+        let port = view.setup()?.machine(status.id)?.region_port;
+        let (host, _) = status.member.address.rsplit_once(':')?;
         let is_unspecified = matches!(host, "0.0.0.0" | "[::]");
         (port != 0 && !is_unspecified).then(|| format!("{host}:{port}"))
     });
@@ -43,36 +43,40 @@ impl<'a> Comparison<'a> {
     /// Returns `None` if the peer announces nothing, or if the operator has chosen only other addresses
     /// than those of members, such as a load balancer's. The node must not go around that choice.
     pub fn new(peer: &'a RegionPeer, announced: &[String]) -> Option<Self> {
-        let valid = announced.iter().filter(|one| is_endpoint(one));
+        let valid = announced.iter().filter(|endpoint| is_endpoint(endpoint));
         let mut announced = Vec::from_iter(valid.take(MAX_ENDPOINTS).cloned());
         announced.sort();
         announced.dedup();
         let names_members = !peer.member_endpoints.is_empty()
-            || announced.iter().any(|one| peer.endpoints.contains(one));
+            || announced.iter().any(|endpoint| peer.endpoints.contains(endpoint));
         (names_members && !announced.is_empty()).then_some(Self { peer, announced })
     }
 
     /// Returns the endpoints of new and of former members.
     pub fn in_doubt(&self) -> Vec<&String> {
-        let new = self.announced.iter().filter(|one| !self.peer.endpoints.contains(one));
-        let former = self.peer.member_endpoints.iter().filter(|one| !self.announced.contains(one));
+        let new = self.announced.iter().filter(|endpoint| !self.peer.endpoints.contains(endpoint));
+        let former =
+            self.peer.member_endpoints.iter().filter(|endpoint| !self.announced.contains(endpoint));
         new.chain(former).collect()
     }
 
     /// Takes those endpoints in doubt at which the peer has answered. Returns the change, if any.
     pub fn change(&self, answering: &[&String]) -> Option<FollowRegionPeer> {
-        let (peer, in_doubt) = (self.peer, self.in_doubt());
+        let peer = self.peer;
+        let in_doubt = self.in_doubt();
         let mut endpoints = peer.endpoints.clone();
-        let new = answering.iter().filter(|one| !peer.endpoints.contains(one));
-        endpoints.extend(new.map(|one| (*one).clone()));
+        let new = answering.iter().filter(|endpoint| !peer.endpoints.contains(endpoint));
+        endpoints.extend(new.map(|endpoint| (*endpoint).clone()));
         // A probe may fail by chance, so former members stay until a present one is known.
-        if endpoints.iter().any(|one| self.announced.contains(one)) {
-            endpoints.retain(|one| !in_doubt.contains(&one) || answering.contains(&one));
+        if endpoints.iter().any(|endpoint| self.announced.contains(endpoint)) {
+            endpoints
+                .retain(|endpoint| !in_doubt.contains(&endpoint) || answering.contains(&endpoint));
         }
         endpoints.truncate(MAX_ENDPOINTS);
         let mut member_endpoints = endpoints.clone();
-        member_endpoints
-            .retain(|one| self.announced.contains(one) || peer.member_endpoints.contains(one));
+        member_endpoints.retain(|endpoint| {
+            self.announced.contains(endpoint) || peer.member_endpoints.contains(endpoint)
+        });
         let is_same = endpoints == peer.endpoints && member_endpoints == peer.member_endpoints;
         (!is_same).then(|| FollowRegionPeer {
             region: peer.region.to_string(),
@@ -110,7 +114,7 @@ impl EndpointFollower {
         if announced != self.announced {
             (self.announced, self.pause) = (announced, Duration::ZERO);
         }
-        if self.last_attempt.is_some_and(|at| at.elapsed() < self.pause) {
+        if self.last_attempt.is_some_and(|attempt| attempt.elapsed() < self.pause) {
             return Ok(());
         }
         let Some(comparison) = Comparison::new(peer, &self.announced) else { return Ok(()) };

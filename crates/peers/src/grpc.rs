@@ -118,7 +118,9 @@ impl GrpcRegionTransport {
         let noted_expiry = Arc::clone(&peer_expiry);
         let target = address.clone();
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            let (connector, name, address) = (connector.clone(), name.clone(), target.clone());
+            let connector = connector.clone();
+            let name = name.clone();
+            let address = target.clone();
             let noted_expiry = Arc::clone(&noted_expiry);
             async move {
                 let began = SystemTime::now();

@@ -76,8 +76,8 @@ def connects(command, site, name):
 
 def is_named(refusals, library, name):
     return any(
-        one["Library"].startswith(library) and (name == ADDRESS or not one["OnlyByAddress"])
-        for one in refusals
+        refusal["Library"].startswith(library) and (name == ADDRESS or not refusal["OnlyByAddress"])
+        for refusal in refusals
     )
 
 
@@ -92,7 +92,7 @@ def check(clients, layout, options):
                 outcomes[name, library].add(connects(clients[library], site, name))
     words = {(True,): "all days", (False,): "never", (False, True): "SOME DAYS"}
     for name in names:
-        row = [f"{it}: {words[tuple(sorted(outcomes[name, it]))]}" for it in clients]
+        row = [f"{client}: {words[tuple(sorted(outcomes[name, client]))]}" for client in clients]
         print(f"\n{layout} {' '.join(options)} | by {name} | {' | '.join(row)}", end="")
     foretold = {(name, it): {not is_named(refusals, it, name)} for name, it in outcomes}
     assert outcomes == foretold

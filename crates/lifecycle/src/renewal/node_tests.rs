@@ -98,14 +98,16 @@ fn intermediate(root: &TestCa, name: &str, permitted: &str) -> TestCa {
 
 #[test]
 fn a_renewal_fits_the_private_key_or_is_refused() {
-    let (now, folder) = (machine_time(), tempfile::tempdir().unwrap());
+    let now = machine_time();
+    let folder = tempfile::tempdir().unwrap();
     let ca = TestCa::new("Keystead node CA 1", Calendar(now), 3650);
     let issuer = format!("{}{}", ca.pem, ca.key.serialize_pem());
     let issuer = SigningCa::from_pem(issuer.as_bytes()).unwrap();
     let renew = |key: &KeyPair| issuer.renew_for_node(&ca.issue(HOST, key, 10), now, now);
     for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
         let key = KeyPair::generate_for(algorithm).unwrap();
-        let (chain, file) = (renew(&key).unwrap(), folder.path().join("tls.pem"));
+        let chain = renew(&key).unwrap();
+        let file = folder.path().join("tls.pem");
         fs::write(&file, format!("{}{}", to_pem(&chain), key.serialize_pem())).unwrap();
         TlsIdentity::load(&file, &file, &[]).unwrap();
     }

@@ -153,7 +153,7 @@ impl Healing {
         }
         let mut calm = state.clone();
         let machines = 0..calm.machines.len();
-        machines.clone().for_each(|at| self.take(&mut calm, Action::Start(at)));
+        machines.clone().for_each(|machine| self.take(&mut calm, Action::Start(machine)));
         for _ in 0..MAX_TURNS {
             let before = calm.clone();
             for at in machines.clone() {

@@ -26,7 +26,7 @@ fn peer_at(hosts: &str) -> RegionPeer {
 fn follow(peer: &mut RegionPeer, announced: &[String], answering: &[String]) {
     let Some(comparison) = Comparison::new(peer, announced) else { return };
     let mut probed = comparison.in_doubt();
-    probed.retain(|one| answering.contains(one));
+    probed.retain(|endpoint| answering.contains(endpoint));
     if let Some(change) = comparison.change(&probed) {
         (peer.endpoints, peer.member_endpoints) = (change.endpoints, change.member_endpoints);
     }
@@ -68,7 +68,8 @@ fn a_peer_cannot_announce_other_texts_or_too_many_endpoints() {
     let long = format!("{}:1", "a".repeat(300));
     let odd =
         ["a:9474", "", "b", ":1", "b:1/path", "user@b:1", "b:99999", "b\n:1", &long, "[::1]:1"];
-    let (mut peer, odd) = (peer_at("a"), odd.map(str::to_owned));
+    let odd = odd.map(str::to_owned);
+    let mut peer = peer_at("a");
     follow(&mut peer, &odd, &odd);
     assert_eq!(peer.endpoints, ["a:9474", "[::1]:1"]);
 

@@ -1,6 +1,6 @@
 //! Lets a member find out whether a node with a damaged database is the one at a given address.
 //!
-//! That node sends a random id with its claim, and writes the same id to whoever connects to its port
+//! That node sends a random id with its claim, and writes the same id to each caller of its port
 //! for members. The id is no secret: the claim proves the join secret, and the id only tells a
 //! machine from its copy. For every other caller, the port looks like that of a member that is down.
 

@@ -109,7 +109,7 @@ pub(super) async fn look(readiness: &Arc<Readiness>) -> Answer {
     }
     let of_restart = restart::findings(readiness);
     // The restart check knows the reason for a lost seal, which the probe does not.
-    found.retain(|known| of_restart.iter().all(|one| one.condition != known.condition));
+    found.retain(|known| of_restart.iter().all(|finding| finding.condition != known.condition));
     found.extend(of_restart);
     let quick_check_began = readiness.health.restart.quick.result().running_since;
     is_complete &= quick_check_began.is_none_or(|since| since.elapsed() < MAX_PROBE_TIME);

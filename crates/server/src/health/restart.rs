@@ -21,7 +21,7 @@ const QUICK_INTERVAL: Duration = Duration::from_secs(60);
 const THOROUGH_INTERVAL: Duration = Duration::from_secs(12 * 60 * 60);
 /// A thorough check that has found something is repeated sooner, so that the finding can end.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
-/// After this time, nobody waits for a thorough check any more.
+/// After this time, a thorough check counts as hung.
 const MAX_THOROUGH_TIME: Duration = Duration::from_secs(30 * 60);
 const MAX_REMEMBERED_REQUESTS: usize = 64;
 

@@ -58,7 +58,9 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::ChangeRemovedDisks(_) => FORMER_MEMBERS_VERSION,
         Operation::RecordDrill(_) => DRILL_VERSION,
         Operation::FollowRegionPeer(_) => PEER_ENDPOINTS_VERSION,
-        Operation::RecordMachine(op) if op.machine.iter().any(|one| one.region_port != 0) => {
+        Operation::RecordMachine(op)
+            if op.machine.iter().any(|machine| machine.region_port != 0) =>
+        {
             PEER_ENDPOINTS_VERSION
         }
         Operation::RecordMachine(_) | Operation::AcceptSettings(_) => SETUP_VERSION,

@@ -601,7 +601,7 @@ fn endpoints_follow_the_members_unless_they_were_changed_meanwhile() {
     let mut node = TwoRegions::replicated().region_a;
     node.raise_version();
     let follow = |earlier: &str, new: &[&str]| {
-        let endpoints = Vec::from_iter(new.iter().map(|one| (*one).to_owned()));
+        let endpoints = Vec::from_iter(new.iter().map(|endpoint| (*endpoint).to_owned()));
         Operation::FollowRegionPeer(proto::FollowRegionPeer {
             region: REGION_B.into(),
             earlier_endpoints: vec![earlier.to_owned()],

@@ -139,8 +139,10 @@ impl RestartCheck for NodeRestartCheck {
             let mut found = Vec::from_iter(self.database.verify(node).await);
             // The quick check reports a configuration that cannot be read.
             if let Ok(next) = self.read_next_start().await {
-                let (running, next_seals) = (&self.running.seals, &next.config.seals);
-                found.extend(seals::check_providers(&self.server, running, next_seals).await);
+                let running = &self.running.seals;
+                found.extend(
+                    seals::check_providers(&self.server, running, &next.config.seals).await,
+                );
             }
             // The quick check follows, and asks the members again.
             self.join_secret.forget_result();

@@ -94,7 +94,7 @@ fn disk_with_keys(disk: &RemovedDisk) -> Finding {
              keys and CAs, and may have the issuer of its certificates."
         ),
         "Save the audit records that only this disk has, and erase it, unless a member uses it. If \
-         somebody else may get it, replace the secrets. Then acknowledge it.",
+         the disk may get into other hands, replace the secrets. Then acknowledge it.",
     )
     .with_subject(id.to_string())
     .with_command(Place::Member, privileged(&format!("keystead cluster acknowledge-disk {id}")))

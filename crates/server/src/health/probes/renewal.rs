@@ -83,14 +83,15 @@ fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
     }
     let can_be_local = facts.view.cluster_version() >= LOCAL_ISSUERS_VERSION;
     let stored = &facts.view.operators().renewal().node_issuers;
-    let hosts = BTreeSet::from_iter(stored.iter().filter_map(|one| one.names.first().cloned()));
+    let hosts =
+        BTreeSet::from_iter(stored.iter().filter_map(|issuer| issuer.names.first().cloned()));
     if can_be_local && !hosts.is_empty() {
         let hosts = Vec::from_iter(hosts).join(", ");
         found.push(Finding::new(
             Condition::IssuersInBackups,
             format!(
-                "The state has the issuers of {hosts}. Whoever opens a backup or any member's disk \
-                 can pose as these machines."
+                "The state has the issuers of {hosts}. A backup or any member's disk, \
+                 together with its seal, lets a thief pose as these machines."
             ),
             "Install new folders, without a restart, and keep the new kit. Clients keep their \
              ca.pem. The issuers in earlier backups stay valid until the CA has a successor.",
@@ -103,7 +104,7 @@ fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
 }
 
 fn member_names<'a>(facts: &Facts<'a>) -> Vec<&'a str> {
-    facts.status.members.iter().map(|one| one.member.name.as_str()).collect()
+    facts.status.members.iter().map(|status| status.member.name.as_str()).collect()
 }
 
 fn operators_cannot_renew(facts: &Facts<'_>) -> Option<Finding> {
@@ -172,7 +173,8 @@ fn kit_ca_expires(facts: &Facts<'_>) -> Option<Finding> {
     let is_near = |end: &UnixMillis| *end <= now.plus(CA_NOTICE_MS);
     let of_operators = end_of_operator_ca(facts).filter(is_near);
     // A node learns when its CA ends from its issuer, which ends with that CA.
-    let of_nodes = certificates.renewal.as_ref().and_then(|it| Some(it.status().issuer?.expires));
+    let of_nodes =
+        certificates.renewal.as_ref().and_then(|renewal| Some(renewal.status().issuer?.expires));
     let end = of_nodes.filter(is_near).into_iter().chain(of_operators).min()?;
     let has_successor = certificates.has_successor_ca && of_operators.is_none();
     let (step, next) = if has_successor {

@@ -18,7 +18,8 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let failed = facts.readiness.health.notes().not_ready.clone();
     let mut conditions = state(facts, failed.as_ref()).conditions();
     if let Some(planned) = planned_outage(facts, failed.as_ref()) {
-        conditions.retain(|one| !matches!(one, Condition::NotReady | Condition::NoQuorum));
+        conditions
+            .retain(|condition| !matches!(condition, Condition::NotReady | Condition::NoQuorum));
         conditions.push(planned);
     }
     if failed.as_ref().is_some_and(|check| check.is_audit_failing) {
@@ -120,8 +121,9 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
 fn sealed_voters(facts: &Facts<'_>) -> Vec<String> {
     let notes = facts.readiness.health.notes();
     let is_sealed = |id| notes.silent.get(id).is_some_and(|silence| silence.is_sealed);
-    let sealed = facts.status.members.iter().filter(|one| one.is_voter && is_sealed(&one.id));
-    sealed.map(|one| one.member.name.clone()).collect()
+    let sealed =
+        facts.status.members.iter().filter(|status| status.is_voter && is_sealed(&status.id));
+    sealed.map(|status| status.member.name.clone()).collect()
 }
 
 fn silent_members(facts: &Facts<'_>) -> Vec<Finding> {
