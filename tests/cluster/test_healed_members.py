@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import time
 
 import pytest
 from cluster.test_healing import HEAL, SET_ASIDE, await_voters, new_key, zero_manifest
@@ -91,16 +92,80 @@ def test_a_copy_without_a_database_is_refused_while_its_original_runs():
 
 
 @pytest.mark.slow
-def test_a_copy_that_has_healed_leaves_when_its_original_returns():
+def test_a_torn_copy_is_refused_after_its_original_has_healed():
+    with healing_cluster() as cluster:
+        original = cluster.followers[0]
+        with torn_copy(original) as copy:
+            original.start()
+            zero_manifest(original)
+            original.start()
+            copy.launch()
+            assert IS_CLONE in health.see(copy, "HealingWaits")["Cause"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_database", [True, False])
+def test_a_copy_that_has_joined_leaves_when_its_original_returns(has_database):
     with healing_cluster() as cluster:
         original, witness = cluster.followers
         members = roles(witness)
         with torn_copy(original, heal_after="5m") as copy:
+            if not has_database:
+                shutil.rmtree(copy.data / "db")
             copy.launch()
             eventually(lambda: len(roles(witness)) == 4, SETTLE_SECONDS, copy.last_words)
+            # The leader would replace a namesake that has been silent for three seconds.
+            time.sleep(6)
             original.start()
             await_output(copy, "so it leaves the cluster")
             eventually(lambda: roles(witness) == members, SETTLE_SECONDS, copy.last_words)
+
+
+@pytest.mark.slow
+def test_a_torn_copy_waits_while_its_original_is_sealed():
+    with healing_cluster() as cluster:
+        original, witness = cluster.followers
+        members = roles(witness)
+        with torn_copy(original) as copy:
+            original.start().done("seal", "now")
+            health.see(witness, "MemberUnreachable")
+            copy.launch()
+            await_output(copy, "does not answer at the member's recorded address")
+            # This is several times `cluster.heal_after`.
+            time.sleep(15)
+            assert roles(witness) == members
+            original.done("unseal", "--automatic")
+            await_output(copy, IS_CLONE)
+
+
+@pytest.mark.slow
+def test_a_member_without_its_database_finds_the_members_that_its_seeds_lack():
+    with healing_cluster() as cluster:
+        node = cluster.followers[0]
+        node.own = {"cluster": {"seeds": [node.peers, Member(cluster, 9).peers]}}
+        node.configure().restart()
+        remembered = node.data / "remembered-seeds"
+        seeds = ",".join(node.own["cluster"]["seeds"])
+        eventually(lambda: seeds in remembered.read_text(), SETTLE_SECONDS, remembered.read_text)
+        node.kill()
+        shutil.rmtree(node.data / "db")
+        node.start()
+        await_voters(cluster.nodes)
+
+
+@pytest.mark.slow
+def test_health_says_how_a_promoted_learner_with_a_new_disk_gets_its_vote_back():
+    with healing_cluster() as cluster:
+        witness = cluster.nodes[0]
+        node = cluster.add(4, {"cluster": {"learner": True}}).configure().start()
+        witness.done("cluster", "promote", node.name)
+        node.kill()
+        node.empty()
+        node.start()
+        command = f"cluster promote {node.node_id}"
+        assert command in health.see(witness, "MemberUnreachable")["Next"]
+        witness.done(*command.split())
+        await_voters(cluster.nodes)
 
 
 @pytest.mark.slow
@@ -209,6 +274,60 @@ def test_health_keeps_the_folder_with_the_only_copy_of_a_key():
         cluster.start()
         assert key not in str(node.client().list_keys()["Keys"])
         assert_advises_to_keep_the_folder(node)
+
+
+@pytest.mark.slow
+def test_health_keeps_the_folder_if_the_others_are_rolled_back_after_their_confirmation():
+    with healing_cluster() as cluster:
+        node, *others = cluster.nodes
+        cluster.stop()
+        for other in others:
+            shutil.copytree(other.data, other.folder / "snapshot")
+        cluster.start()
+        new_key(node)
+        zero_manifest(node)
+        # Without its seal, the node sets its database aside, but cannot join.
+        node.own = {"seal": {"path": str(node.folder / "missing.key")}}
+        node.configure().launch()
+        await_output(node, "set the damaged database aside")
+        cluster.kill()
+        for other in others:
+            other.empty()
+            (other.folder / "snapshot").rename(other.data)
+        node.own = {}
+        node.configure()
+        cluster.start()
+        assert_advises_to_keep_the_folder(node)
+
+
+@pytest.mark.slow
+def test_a_member_keeps_its_database_although_the_others_have_repeated_its_log_ids():
+    with healing_cluster() as cluster:
+        leader, node, follower = cluster.leader, *cluster.followers
+
+        def elect_the_leader():
+            """The same node wins the same term each time, because the follower starts too late."""
+            leader.launch()
+            time.sleep(2)
+            follower.launch()
+            cluster.settle()
+
+        cluster.stop()
+        for other in (leader, follower):
+            shutil.copytree(other.data, other.folder / "snapshot")
+        elect_the_leader()
+        node.start()
+        new_key(node)
+        zero_manifest(node)
+        for other in (follower, leader):
+            assert other.stop() == 0
+            other.empty()
+            (other.folder / "snapshot").rename(other.data)
+        elect_the_leader()
+        for _ in range(30):
+            new_key(leader)
+        node.launch()
+        assert "may have been rolled back" in health.see(node, "HealingWaits")["Cause"]
 
 
 @pytest.mark.slow

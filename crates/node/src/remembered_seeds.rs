@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use keystead_background::{Job, Next, Periodic, TaskHandle, repeat, spawn_blocking};
 use keystead_config::Config;
+use keystead_lifecycle::boot::DATABASE_DIR;
+use keystead_lifecycle::cluster::has_identity;
 use keystead_lifecycle::recovery::{damaged_data, inspect, leftover_data};
 use keystead_region::region::RegionServer;
 
@@ -42,14 +44,18 @@ pub(crate) fn configured_first(config: &Config) -> Vec<String> {
     seeds
 }
 
-/// Adds the remembered addresses to the seeds of a node that has set a damaged database aside, or
-/// that `keystead recover` has prepared to join.
+/// Adds the remembered addresses to the seeds of a node that has lost its database or set it aside,
+/// or that `keystead recover` has prepared to join.
 pub(crate) fn add_after_damage(config: &Config) -> Config {
     let mut extended = config.clone();
     let dir = &config.data_dir;
     let has_healed = damaged_data(dir).is_ok_and(|all| !all.is_empty());
     let has_old_data = leftover_data(dir).is_ok_and(|all| !all.is_empty());
-    if has_healed || (has_old_data && matches!(inspect(dir), Ok(None))) {
+    let has_lost_database = config.cluster.heals
+        && !config.cluster.seeds.is_empty()
+        && has_identity(dir)
+        && !dir.join(DATABASE_DIR).exists();
+    if has_healed || has_lost_database || (has_old_data && matches!(inspect(dir), Ok(None))) {
         extended.cluster.seeds = all_seeds(config);
     }
     extended

@@ -66,8 +66,8 @@ pub use erase::EraseError;
 pub use failpoint::CRASH_POINTS;
 pub use healer::{HealingAct, HealingOptions};
 pub use healing::{
-    ClaimFacts, Confirmed, EnrolFacts, EnrolStep, HUNG_DISK_AFTER, LastEntry, NotConfirmed,
-    Predecessor, judge_claim, next_enrol_step,
+    AddressHolder, ClaimFacts, Confirmed, EnrolFacts, EnrolStep, HUNG_DISK_AFTER, LastEntry,
+    NotConfirmed, Predecessor, judge_claim, next_enrol_step,
 };
 pub use history::committed_log::CommittedEntry;
 pub use history::disk_verdict::{DiskVerdict, RolledBack};

@@ -477,10 +477,11 @@ impl Node {
             if let Some(ended) = ended {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }
+            let landmarks = self.core.encode_landmarks_of_log().await;
             let (log, store) = (self.core.log.clone(), Arc::clone(&self.core.store));
             let (health, state) = (self.core.health.clone(), self.core.state_replacer.clone());
             run_maybe_blocking(store.is_blocking(), move || {
-                log.stop();
+                log.stop(&landmarks);
                 state.write_rows()?;
                 health.run_critical("closing the store", || store.close())
             })

@@ -15,9 +15,10 @@ const FILE_NAME: &str = "former-ids";
 /// How an id has ended. A later variant overrides an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum IdEnd {
-    /// The directory has lost its database, or has set it aside.
+    /// The node may take the place of this id at once.
     Replaced,
-    /// The node has healed at another address, and has not replaced its old id yet. It may be a copy.
+    /// The node has not replaced its old id yet, and no member has found it at that id's address. It may
+    /// be a copy.
     Moved,
     /// The members have shown that the directory is a copy.
     Clone,

@@ -12,7 +12,7 @@ use keystead_raft::peer::join::{
     Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
 use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller};
-use keystead_raft::{Confirmed, MemberClaim, NotConfirmed};
+use keystead_raft::{AddressHolder, Confirmed, MemberClaim, NotConfirmed};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::FORMER_MEMBERS_VERSION;
@@ -26,6 +26,7 @@ use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Answers the requests of nodes that want to join or to be unsealed, and of `keystead recover`.
 pub struct MemberJoinHandler {
     region: Arc<RegionServer>,
@@ -95,11 +96,13 @@ impl JoinHandler for MemberJoinHandler {
     ) -> Option<Result<Confirmed, NotConfirmed>> {
         // A node of 0.6.0 cannot show where it runs. It heals as before while it can still be a member.
         let may_be_older = self.region.view().cluster_version() < FORMER_MEMBERS_VERSION;
-        let answers_at = move |address| match claimant {
-            Some(claimant) => claimant.answers_at(address).boxed(),
-            None => future::ready(may_be_older).boxed(),
+        let node = claim.node;
+        let find_holder_of = move |address| match claimant {
+            Some(claimant) => claimant.find_holder_of(address, node).boxed(),
+            None if may_be_older => future::ready(AddressHolder::Claimant).boxed(),
+            None => future::ready(AddressHolder::Other).boxed(),
         };
-        Some(self.region.node().confirm_damaged_member(&claim, answers_at).await)
+        Some(self.region.node().confirm_damaged_member(&claim, find_holder_of).await)
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use futures::future::join_all;
 use keystead_background::idle;
-use keystead_raft::peer::resolve_addresses;
+use keystead_raft::peer::{is_sealed_at, resolve_addresses};
 use keystead_raft::{
     EnrolFacts, EnrolStep, MemberStatus, MembershipChange, MembershipChangeError, MembershipStatus,
     Node, Predecessor, next_enrol_step,
@@ -119,22 +119,28 @@ impl OwnPlace {
     async fn next_step(&self, node: &Node) -> (EnrolStep, bool) {
         // The role is read first, so that the members are at least as new.
         let role = node.membership_status();
+        let own = node.members().into_iter().find(|status| status.id == node.id());
+        let own_address = own.as_ref().map(|own| &own.member.address);
+        let may_have_moved = self.former_ids.load().has_moved();
         let asked = self.former_members(node).into_iter().map(|former| async move {
+            let address = &former.member.address;
+            // With healing off, the node does not wait for `cluster.heal_after`.
+            let is_silent = node.counts_as_dead(former.id) || !node.is_healing_enabled();
+            let is_sealed = may_have_moved && is_silent && is_sealed_at(address, former.id).await;
             Predecessor {
                 id: former.id,
                 is_voter: former.is_voter,
                 answers: node.is_reachable(former.id).await,
-                // With healing off, the node does not wait for `cluster.heal_after`.
-                is_dead: node.counts_as_dead(former.id) || !node.is_healing_enabled(),
+                has_same_address: own_address == Some(address),
+                is_dead: is_silent && !is_sealed,
             }
         });
         let predecessors = join_all(asked).await;
-        let former_ids = self.former_ids.load();
         let step = next_enrol_step(EnrolFacts {
             role,
             is_configured_as_learner: self.is_learner,
-            has_former_ids: !former_ids.is_empty(),
-            has_healed_elsewhere: former_ids.has_moved(),
+            has_former_ids: !self.former_ids.load().is_empty(),
+            may_have_moved,
             predecessors: &predecessors,
         });
         (step, !predecessors.is_empty())

@@ -1,7 +1,7 @@
 //! The healing of a member with a damaged database (`crates/raft/src/healing`, decision 19).
 //!
 //! The model follows one member's name. Its machine may stop and be damaged, and an operator may start a
-//! copy of that machine, with a torn database, at another address. The other voters keep a quorum, and
+//! copy of that machine at another address, with a torn database or with none. The other voters keep a quorum, and
 //! change the membership in one step. A node's own copy of the membership may lag.
 
 mod steps;
@@ -51,6 +51,8 @@ enum Mistake {
     IgnoreNamesakes,
     /// A member that has lost the note of its last entry counts as one that has noted nothing.
     TrustLostNote,
+    /// A directory without a database counts as the original if no member refuses it at its start.
+    TrustMissingRefusal,
 }
 
 struct Healing {
@@ -132,6 +134,7 @@ enum Action {
     /// The original restarts with a damaged database.
     Damage(Damage),
     CopyMachine,
+    CopyMachineWithoutDatabase,
     /// An operator runs `cluster promote` for the original.
     Promote,
     /// `cluster.heal_after` passes.
@@ -237,7 +240,7 @@ impl Model for Healing {
             actions.extend(kinds.map(damage).map(Action::Damage));
         }
         if self.bounds.has_copy && state.machines.len() == 1 {
-            actions.push(Action::CopyMachine);
+            actions.extend([Action::CopyMachine, Action::CopyMachineWithoutDatabase]);
         }
         if !state.past.has_vote && original.answers() {
             actions.push(Action::Promote);

@@ -71,6 +71,29 @@ impl State {
         }
     }
 
+    fn copy_machine(&mut self) {
+        let original = self.machines[ORIGINAL].clone();
+        let mut copy = Machine { runs: true, damage: Some(Damage::TORN), ..original };
+        copy.end_process();
+        self.machines.push(copy);
+    }
+
+    /// The machine sets its database aside, and joins.
+    fn take_new_id(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        machine.id = self.next_id;
+        machine.damage = None;
+        machine.membership.clear();
+        self.next_id += 1;
+        self.note_answers(at);
+    }
+
+    /// This is `Core::incumbent_of`, and the call to that member.
+    fn is_member_running(&self, id: Id) -> bool {
+        let holder = self.membership.get_key_value(&id).or(self.membership.first_key_value());
+        holder.is_some_and(|(holder, _)| self.answers(*holder))
+    }
+
     fn has_living_namesake(&self, id: Id) -> bool {
         self.membership.keys().any(|other| *other != id && self.answers(*other))
     }
@@ -123,11 +146,10 @@ impl Healing {
                 state.machines[ORIGINAL].damage = Some(damage);
                 state.machines[ORIGINAL].end_process();
             }
-            Action::CopyMachine => {
-                let original = state.machines[ORIGINAL].clone();
-                let mut copy = Machine { runs: true, damage: Some(Damage::TORN), ..original };
-                copy.end_process();
-                state.machines.push(copy);
+            Action::CopyMachine => state.copy_machine(),
+            Action::CopyMachineWithoutDatabase => {
+                state.copy_machine();
+                self.join_without_database(state);
             }
             Action::Promote => {
                 state.promote(ORIGINAL);
@@ -184,7 +206,7 @@ impl Healing {
             return;
         }
         let member = state.membership.get(&id);
-        let is_id_running = member.is_some() && state.answers(id);
+        let is_member_running = state.is_member_running(id);
         let is_lost_note_trusted = damage.has_lost_note && self.makes(Mistake::TrustLostNote);
         let verdict = judge_claim(ClaimFacts {
             is_same_timeline: true,
@@ -192,29 +214,32 @@ impl Healing {
             may_heal: true,
             has_external_ca: false,
             is_member: member.is_some(),
-            is_id_running,
+            is_member_running,
             is_at_recorded_address: member.is_some_and(|member| member.address == at)
                 || self.makes(Mistake::Release060),
             is_id_dead: state.dead.contains(&id),
             last_entry: if is_lost_note_trusted { LastEntry::Known } else { damage.last_entry() },
         });
-        state.past.was_copy_refused |= at == COPY && is_id_running;
+        state.past.was_copy_refused |= at == COPY && is_member_running;
         let end = match verdict {
             Ok(Confirmed::AtRecordedAddress) => IdEnd::Replaced,
             Ok(Confirmed::Elsewhere) => IdEnd::Moved,
             Err(NotConfirmed::Clone) if !self.makes(Mistake::ForgetRefusal) => IdEnd::Clone,
             Err(_) => return,
         };
-        let machine = &mut state.machines[at];
-        machine.former_ids.insert(id, end);
+        state.machines[at].former_ids.insert(id, end);
         if end != IdEnd::Clone {
-            machine.id = state.next_id;
-            machine.damage = None;
-            machine.membership.clear();
-            state.next_id += 1;
+            state.take_new_id(at);
             state.past.has_lost_last_copy |= damage.has_last_copy;
-            state.note_answers(at);
         }
+    }
+
+    /// This is `note_former_ids`, while no member refuses the copy or none answers.
+    fn join_without_database(&self, state: &mut State) {
+        let is_trusted = self.makes(Mistake::TrustMissingRefusal);
+        let copy = &mut state.machines[COPY];
+        copy.former_ids.insert(copy.id, if is_trusted { IdEnd::Replaced } else { IdEnd::Moved });
+        state.take_new_id(COPY);
     }
 
     /// This is `OwnPlace::advance`.
@@ -232,7 +257,7 @@ impl Healing {
         if machine.former_ids.get(&id) == Some(&IdEnd::Clone) && !is_voter {
             return state.remove(at, id);
         }
-        let (step, has_predecessors) = self.next_step(state, machine);
+        let (step, has_predecessors) = self.next_step(state, at);
         let is_final = match step {
             EnrolStep::LeaveAsCloneOf(_) => {
                 state.machines[at].former_ids.insert(id, IdEnd::Clone);
@@ -255,7 +280,8 @@ impl Healing {
     }
 
     /// This is `OwnPlace::next_step`. It also returns whether a former id is still a member.
-    fn next_step(&self, state: &State, machine: &Machine) -> (EnrolStep, bool) {
+    fn next_step(&self, state: &State, at: usize) -> (EnrolStep, bool) {
+        let machine = &state.machines[at];
         if self.makes(Mistake::Release060) {
             let is_learner = state.is_configured_as_learner;
             return (
@@ -271,6 +297,7 @@ impl Healing {
             id: NodeId((*id).into()),
             is_voter: member.is_voter,
             answers: state.answers(*id),
+            has_same_address: member.address == at,
             is_dead: machine.dead.contains(id),
         };
         let former_members = machine.membership.iter().filter(|(id, _)| is_former(id));
@@ -279,7 +306,7 @@ impl Healing {
             role: role_in(&machine.membership, machine.id),
             is_configured_as_learner: state.is_configured_as_learner,
             has_former_ids: !machine.former_ids.is_empty() && !self.makes(Mistake::ChooseRoleEarly),
-            has_healed_elsewhere: machine.has_moved(),
+            may_have_moved: machine.has_moved(),
             predecessors: &predecessors,
         });
         (step, !predecessors.is_empty())

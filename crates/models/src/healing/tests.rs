@@ -62,3 +62,8 @@ fn a_copy_that_evicts_a_healed_original_is_found() {
 fn a_member_that_trusts_a_lost_note_is_found() {
     refute_with(Mistake::TrustLostNote, ALONE, KEEPS_LAST_COPY);
 }
+
+#[test]
+fn a_copy_without_a_database_that_evicts_its_original_is_found() {
+    refute_with(Mistake::TrustMissingRefusal, WITH_COPY, ORIGINAL_STAYS);
+}

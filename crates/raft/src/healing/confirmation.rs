@@ -16,11 +16,12 @@ pub struct ClaimFacts {
     pub has_external_ca: bool,
     /// Whether the committed membership has the claimed id under the claimed name.
     pub is_member: bool,
-    /// Whether a node with the claimed id answers. That is never the claimant.
-    pub is_id_running: bool,
+    /// Whether the member with the claimed id answers, or the one that has taken over its name. That is
+    /// never the claimant.
+    pub is_member_running: bool,
     /// Whether the claimant's own process answers at the member's recorded address.
     pub is_at_recorded_address: bool,
-    /// Whether the claimed id has been silent for `cluster.heal_after`.
+    /// Whether the claimed id has been silent for `cluster.heal_after`, and is not just sealed.
     pub is_id_dead: bool,
     pub last_entry: LastEntry,
 }
@@ -50,7 +51,8 @@ pub enum NotConfirmed {
     OtherTimeline,
     /// The claimant stores this refusal, and never asks again.
     #[error(
-        "a node with this node's id was found running, so this one is a clone, and never joins"
+        "a member with this node's id or name was found running, so this one is a clone, and \
+         never joins"
     )]
     Clone,
     #[error(transparent)]
@@ -85,7 +87,7 @@ pub fn judge_claim(facts: ClaimFacts) -> Result<Confirmed, NotConfirmed> {
         return Err(NotConfirmed::OtherTimeline);
     }
     // This needs no quorum, so that a copy learns what it is as early as possible.
-    if facts.is_id_running && !facts.is_at_recorded_address {
+    if facts.is_member_running && !facts.is_at_recorded_address {
         return Err(NotConfirmed::Clone);
     }
     if let Some(cause) = facts.unavailable {
@@ -100,7 +102,7 @@ pub fn judge_claim(facts: ClaimFacts) -> Result<Confirmed, NotConfirmed> {
     if !facts.is_member {
         return Err(NotConfirmed::NotAMember);
     }
-    if facts.is_id_running {
+    if facts.is_member_running {
         return Err(NotConfirmed::StillRunning);
     }
     match facts.last_entry {

@@ -1,37 +1,64 @@
 //! Gathers the facts about a member with a damaged database, for `super::confirmation`.
 
+use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
+use keystead_types::NodeId;
 
 use super::confirmation::{ClaimFacts, Confirmed, LastEntry, NotConfirmed, judge_claim};
 use crate::healer::HealingAct;
+use crate::history::landmark::Landmark;
 use crate::log::acknowledged_entry;
 use crate::membership::member_claim::MemberClaim;
 use crate::node::Node;
 use crate::node_core::Core;
+use crate::proto_codec::ProtoCodec;
+use crate::types::LogId;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What answers at the recorded address of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AddressHolder {
+    /// The process that makes the claim.
+    Claimant,
+    /// A node says that it is this member, and sealed. Nothing proves that, so it only delays healing.
+    SealedMember,
+    Other,
+}
+
 impl Node {
+    /// Whether this node's history has the whole log of a database that was set aside. A confirmation
+    /// does not prove that for later, because the members may have been rolled back since.
+    pub fn has_whole_log_of(&self, claim: &MemberClaim) -> bool {
+        let history = &self.core.history;
+        let Ok((Some(entry), landmarks)) = decode_log_end(claim) else { return false };
+        claim.cluster_identity == self.core.cluster_identity
+            && !landmarks.is_empty()
+            && history.includes(entry)
+            && !history.contradicts(landmarks)
+    }
+
     /// Judges the claim of a node with a damaged database, and records a confirmation.
-    /// `claimant_answers_at` finds out whether that node's own process answers at an address.
+    /// `find_holder_of` finds out what answers at an address.
     pub fn confirm_damaged_member<'a>(
         &'a self,
         claim: &'a MemberClaim,
-        claimant_answers_at: impl FnOnce(String) -> BoxFuture<'a, bool> + Send + 'a,
+        find_holder_of: impl FnOnce(String) -> BoxFuture<'a, AddressHolder> + Send + 'a,
     ) -> BoxFuture<'a, Result<Confirmed, NotConfirmed>> {
         Box::pin(async move {
             let core = &self.core;
             let recorded = core.membership().membership().get_node(&claim.node.0).cloned();
             let locating = async {
-                let Some(member) = recorded else { return false };
-                claimant_answers_at(member.address).await
+                let Some(member) = recorded else { return AddressHolder::Other };
+                find_holder_of(member.address).await
             };
+            let incumbent = core.incumbent_of(claim);
             let barrier = self.strict_barrier(core.clock.monotonic() + BARRIER_TIMEOUT);
-            let (view, is_reachable, is_at_recorded_address) =
-                future::join3(barrier, self.is_reachable(claim.node), locating).await;
+            let (view, is_reachable, address_holder) =
+                future::join3(barrier, self.is_reachable(incumbent), locating).await;
             let member = core.id_and_name(claim.node);
             let confirmed = judge_claim(ClaimFacts {
                 is_same_timeline: claim.cluster_identity == core.cluster_identity,
@@ -39,10 +66,11 @@ impl Node {
                 may_heal: core.may_heal(),
                 has_external_ca: core.ca_rotation_step.load(Ordering::Relaxed) == u64::MAX,
                 is_member: member.1 == claim.name && core.is_committed_member(claim.node).await,
-                is_id_running: is_reachable || claim.node == core.node_id,
-                is_at_recorded_address,
-                is_id_dead: core.healer.counts_as_dead(claim.node),
-                last_entry: core.look_up_last_entry(claim),
+                is_member_running: is_reachable || incumbent == core.node_id,
+                is_at_recorded_address: address_holder == AddressHolder::Claimant,
+                is_id_dead: core.healer.counts_as_dead(claim.node)
+                    && address_holder != AddressHolder::SealedMember,
+                last_entry: core.look_up_last_entry(claim).await,
             })?;
             let has_moved = confirmed == Confirmed::Elsewhere;
             let act = HealingAct::ConfirmDamagedMember { member, has_moved };
@@ -53,11 +81,41 @@ impl Node {
 }
 
 impl Core {
-    fn look_up_last_entry(&self, claim: &MemberClaim) -> LastEntry {
-        match acknowledged_entry(&claim.watermark) {
-            Ok(Some(entry)) if !self.history.includes(entry) => LastEntry::Unknown,
-            Ok(_) => LastEntry::Known,
-            Err(_) => LastEntry::NotNamed,
+    /// Returns the claimed id. If that has left, returns the member that has the claimed name by now.
+    fn incumbent_of(&self, claim: &MemberClaim) -> NodeId {
+        let membership = self.membership();
+        if membership.membership().get_node(&claim.node.0).is_some() {
+            return claim.node;
+        }
+        let namesake = membership.nodes().find(|(_, member)| member.name == claim.name);
+        namesake.map_or(claim.node, |(id, _)| NodeId(*id))
+    }
+
+    async fn look_up_last_entry(&self, claim: &MemberClaim) -> LastEntry {
+        let Ok((entry, landmarks)) = decode_log_end(claim) else { return LastEntry::NotNamed };
+        let is_included = entry.is_none_or(|entry| self.history.includes(entry));
+        if is_included && !self.contradicts(&landmarks).await {
+            LastEntry::Known
+        } else {
+            LastEntry::Unknown
         }
     }
+
+    /// Returns the landmarks for a later claim of this node. The last one is the end of its log.
+    pub(crate) async fn encode_landmarks_of_log(&self) -> Vec<u8> {
+        let mut landmarks = self.history.latest();
+        if let Some(end) = self.log.last_log_id() {
+            landmarks.extend(self.log.landmark_at(end.index).await);
+        }
+        landmarks.encode()
+    }
+}
+
+/// Returns the last entry that a claim names, and its landmarks.
+fn decode_log_end(claim: &MemberClaim) -> io::Result<(Option<LogId>, Vec<Landmark>)> {
+    let entry = acknowledged_entry(&claim.watermark)?;
+    if claim.landmarks.is_empty() {
+        return Ok((entry, Vec::new()));
+    }
+    Ok((entry, Vec::decode(claim.landmarks.clone(), "landmarks")?))
 }

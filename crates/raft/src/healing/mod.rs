@@ -14,6 +14,7 @@ use crate::node::Node;
 use crate::node_core::Core;
 
 pub use confirmation::{ClaimFacts, Confirmed, LastEntry, NotConfirmed, judge_claim};
+pub use damaged_member::AddressHolder;
 pub use hung_disk::HUNG_DISK_AFTER;
 pub use obstacle::HealingObstacle;
 pub use replacement::{EnrolFacts, EnrolStep, Predecessor, next_enrol_step};

@@ -16,8 +16,8 @@ pub struct EnrolFacts<'a> {
     pub is_configured_as_learner: bool,
     /// Whether the node's data directory has had other ids.
     pub has_former_ids: bool,
-    /// Whether the node has healed as [`Confirmed::Elsewhere`](super::Confirmed::Elsewhere).
-    pub has_healed_elsewhere: bool,
+    /// Whether no member has confirmed that the node runs at the recorded address of its former id.
+    pub may_have_moved: bool,
     /// The former ids that are still members under the node's name.
     pub predecessors: &'a [Predecessor],
 }
@@ -27,6 +27,8 @@ pub struct Predecessor {
     pub id: NodeId,
     pub is_voter: bool,
     pub answers: bool,
+    /// Whether its recorded address is the one at which the new node has received the membership.
+    pub has_same_address: bool,
     /// Whether the new node has itself found it silent for `cluster.heal_after`.
     pub is_dead: bool,
 }
@@ -50,7 +52,8 @@ pub fn next_enrol_step(facts: EnrolFacts<'_>) -> EnrolStep {
     if role == MembershipStatus::Absent && facts.has_former_ids {
         return EnrolStep::Wait;
     }
-    let may_be_clone = facts.has_healed_elsewhere && role != MembershipStatus::Voter;
+    let is_elsewhere = predecessors.iter().any(|former| !former.has_same_address);
+    let may_be_clone = facts.may_have_moved && is_elsewhere && role != MembershipStatus::Voter;
     if may_be_clone && let Some(original) = predecessors.iter().find(|former| former.answers) {
         return EnrolStep::LeaveAsCloneOf(original.id);
     }
@@ -72,13 +75,18 @@ pub fn next_enrol_step(facts: EnrolFacts<'_>) -> EnrolStep {
 mod tests {
     use super::*;
 
-    const VOTER: Predecessor =
-        Predecessor { id: NodeId(1), is_voter: true, answers: false, is_dead: false };
+    const VOTER: Predecessor = Predecessor {
+        id: NodeId(1),
+        is_voter: true,
+        answers: false,
+        has_same_address: false,
+        is_dead: false,
+    };
     const HEALED_LEARNER: EnrolFacts<'_> = EnrolFacts {
         role: MembershipStatus::Learner,
         is_configured_as_learner: true,
         has_former_ids: true,
-        has_healed_elsewhere: false,
+        may_have_moved: false,
         predecessors: &[],
     };
 
@@ -96,11 +104,12 @@ mod tests {
     #[test]
     fn a_node_that_has_healed_elsewhere_replaces_only_a_dead_member() {
         let step = |former| {
-            let facts = EnrolFacts { has_healed_elsewhere: true, ..HEALED_LEARNER };
+            let facts = EnrolFacts { may_have_moved: true, ..HEALED_LEARNER };
             next_enrol_step(EnrolFacts { predecessors: &[former], ..facts })
         };
         assert_eq!(step(VOTER), EnrolStep::Wait);
         assert_eq!(step(Predecessor { is_dead: true, ..VOTER }), EnrolStep::AskForVote);
+        assert_eq!(step(Predecessor { has_same_address: true, ..VOTER }), EnrolStep::AskForVote);
         let returned = Predecessor { answers: true, is_dead: true, ..VOTER };
         assert_eq!(step(returned), EnrolStep::LeaveAsCloneOf(VOTER.id));
     }

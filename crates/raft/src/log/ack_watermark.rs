@@ -65,9 +65,14 @@ pub(crate) fn first_watermark() -> Vec<u8> {
 
 /// On a node that has stopped, notes that the watermark is final if it names the end of the log.
 /// After a snapshot was installed, it does so only from the next entry on.
-pub(super) fn finalise_watermark(store: &dyn Store, log_end: Option<LogId>) -> io::Result<()> {
+pub(super) fn finalise_watermark(
+    store: &dyn Store,
+    log_end: Option<LogId>,
+    landmarks: &[u8],
+) -> io::Result<()> {
     let Some(watermark) = store.read_watermark()? else { return Ok(()) };
-    store.set_watermark_final(acknowledged_entry(&watermark)? == log_end)
+    let is_final = acknowledged_entry(&watermark)? == log_end;
+    store.set_watermark_final(is_final.then_some(landmarks))
 }
 
 /// Keeps the stored watermark up to date.

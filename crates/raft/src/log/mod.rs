@@ -98,7 +98,7 @@ impl LogStore {
         state.check_readable_without_gaps(&*store)?;
         let found = Watermark { vote: state.vote, last_log_id: state.last };
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
-        store.set_watermark_final(false)?;
+        store.set_watermark_final(None)?;
         let flusher = Flusher::start(
             Arc::clone(&store),
             Arc::clone(&watermarks),
@@ -151,12 +151,12 @@ impl LogStore {
         self.shared.version.load(Ordering::SeqCst)
     }
 
-    /// Syncs what was written and ends the flusher's thread.
-    pub(crate) fn stop(&self) {
+    /// Syncs what was written, ends the flusher's thread, and notes that the log ends with `landmarks`.
+    pub(crate) fn stop(&self, landmarks: &[u8]) {
         self.shared.flusher.stop();
         if self.shared.health.check().is_ok() {
             // Without this note, which a full disk may refuse, health only advises more care.
-            let _ = finalise_watermark(&*self.shared.store, self.last_log_id());
+            let _ = finalise_watermark(&*self.shared.store, self.last_log_id(), landmarks);
         }
     }
 }

@@ -18,6 +18,9 @@ pub struct MemberClaim {
     pub name: String,
     /// The stored note of what the node has acknowledged. It is empty if that note is lost too.
     pub watermark: Vec<u8>,
+    /// The encoded landmarks with which the log ends. Only a clean stop leaves them. After a rollback,
+    /// the other members may repeat a log id, but not the random id of its command.
+    pub landmarks: Vec<u8>,
 }
 
 impl MemberClaim {
@@ -25,18 +28,13 @@ impl MemberClaim {
     pub fn read(name: &str, certificate: &[u8], database: &Path) -> io::Result<Self> {
         let (cluster_identity, node) = identity_in(certificate)
             .ok_or_else(|| io::Error::other("the certificate names no node"))?;
-        let watermark = match FoundWatermark::read(database)? {
-            FoundWatermark::Lost => Vec::new(),
-            FoundWatermark::Blank => first_watermark(),
-            FoundWatermark::MaybeOld(watermark) | FoundWatermark::Final(watermark) => watermark,
+        let (watermark, landmarks) = match FoundWatermark::read(database)? {
+            FoundWatermark::Lost => (Vec::new(), Vec::new()),
+            FoundWatermark::Blank => (first_watermark(), Vec::new()),
+            FoundWatermark::MaybeOld(watermark) => (watermark, Vec::new()),
+            FoundWatermark::Final { watermark, landmarks } => (watermark, landmarks),
         };
-        Ok(Self { cluster_identity, node, name: name.to_owned(), watermark })
-    }
-
-    /// Whether the claim of this database names the very end of its log. Only then does a
-    /// confirmation prove that the cluster has everything that is in it.
-    pub fn covers_whole_log(database: &Path) -> bool {
-        matches!(FoundWatermark::read(database), Ok(FoundWatermark::Final(_)))
+        Ok(Self { cluster_identity, node, name: name.to_owned(), watermark, landmarks })
     }
 }
 

@@ -157,8 +157,8 @@ impl Store for RocksStore {
         self.watermark.write(watermark, durable)
     }
 
-    fn set_watermark_final(&self, is_final: bool) -> io::Result<()> {
-        self.watermark.set_final(&self.path, is_final)
+    fn set_watermark_final(&self, landmarks: Option<&[u8]>) -> io::Result<()> {
+        self.watermark.set_final(&self.path, landmarks)
     }
 
     fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {

@@ -9,7 +9,8 @@ use keystead_crypto::digest::sha256;
 
 /// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
 const WATERMARK_FILE: &str = "promised";
-/// A copy of the watermark, which exists only from a clean stop until the next start.
+/// Exists only from a clean stop until the next start. It has a checksum of the watermark and of the
+/// log's last landmarks, and then those landmarks.
 const FINAL_FILE: &str = "promised-final";
 /// The size limit of the contents. The file must fit in one sector, which is written atomically.
 const MAX_BYTES: usize = 500;
@@ -71,14 +72,16 @@ impl WatermarkFile {
         if durably { file.sync_data() } else { Ok(()) }
     }
 
-    /// Creates or removes the copy that shows that the watermark is final.
-    pub(super) fn set_final(&self, database: &Path, is_final: bool) -> io::Result<()> {
+    /// Creates the file that shows that the watermark is final. Without landmarks, removes it.
+    pub(super) fn set_final(&self, database: &Path, landmarks: Option<&[u8]>) -> io::Result<()> {
         let Self::Open(file) = self else { return Ok(()) };
         let path = database.join(FINAL_FILE);
-        if is_final && let Some(watermark) = self.read()? {
-            // A copy that is lost or torn proves nothing, so it needs no sync.
+        if let Some(landmarks) = landmarks
+            && let Some(watermark) = self.read()?
+        {
             file.sync_data()?;
-            return fs::write(path, watermark);
+            // A file that is lost or torn proves nothing, so it needs no sync.
+            return fs::write(path, [&final_checksum(&watermark, landmarks), landmarks].concat());
         }
         match fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -96,7 +99,10 @@ pub(crate) enum FoundWatermark {
     Blank,
     /// The node did not stop cleanly, so it may have acknowledged later entries.
     MaybeOld(Vec<u8>),
-    Final(Vec<u8>),
+    Final {
+        watermark: Vec<u8>,
+        landmarks: Vec<u8>,
+    },
 }
 
 impl FoundWatermark {
@@ -106,8 +112,13 @@ impl FoundWatermark {
                 fs::read(database.join(WATERMARK_FILE)).is_ok_and(|file| is_blank(&file));
             return Ok(if is_blank { Self::Blank } else { Self::Lost });
         };
-        let is_final = fs::read(database.join(FINAL_FILE)).is_ok_and(|copy| copy == watermark);
-        Ok(if is_final { Self::Final(watermark) } else { Self::MaybeOld(watermark) })
+        let contents = fs::read(database.join(FINAL_FILE)).unwrap_or_default();
+        Ok(match contents.split_first_chunk::<CHECKSUM_BYTES>() {
+            Some((check, landmarks)) if *check == final_checksum(&watermark, landmarks) => {
+                Self::Final { watermark, landmarks: landmarks.to_vec() }
+            }
+            _ => Self::MaybeOld(watermark),
+        })
     }
 }
 
@@ -122,12 +133,16 @@ fn checksum(marker: &[u8]) -> [u8; CHECKSUM_BYTES] {
     check
 }
 
+fn final_checksum(watermark: &[u8], landmarks: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    checksum(&[&checksum(watermark), landmarks].concat())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_watermark_is_final_only_while_it_equals_the_copy_of_a_clean_stop() {
+    fn a_watermark_is_final_only_while_it_is_that_of_a_clean_stop() {
         let folder = tempfile::tempdir().unwrap();
         let database = folder.path();
         let found = || FoundWatermark::read(database).unwrap();
@@ -136,13 +151,14 @@ mod tests {
         assert_eq!(found(), FoundWatermark::Blank);
         file.write(b"one", false).unwrap();
         assert_eq!(found(), FoundWatermark::MaybeOld(b"one".to_vec()));
-        file.set_final(database, true).unwrap();
-        assert_eq!(found(), FoundWatermark::Final(b"one".to_vec()));
-        file.set_final(database, false).unwrap();
+        file.set_final(database, Some(b"landmarks")).unwrap();
+        let landmarks = b"landmarks".to_vec();
+        assert_eq!(found(), FoundWatermark::Final { watermark: b"one".to_vec(), landmarks });
+        file.set_final(database, None).unwrap();
         assert_eq!(found(), FoundWatermark::MaybeOld(b"one".to_vec()));
 
-        // An earlier release leaves the copy in place.
-        file.set_final(database, true).unwrap();
+        // An earlier release leaves the file in place.
+        file.set_final(database, Some(b"landmarks")).unwrap();
         file.write(b"two", false).unwrap();
         assert_eq!(found(), FoundWatermark::MaybeOld(b"two".to_vec()));
 

@@ -129,9 +129,9 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
-    /// Durably notes whether the stored watermark is final: it names the end of the log, and the node
-    /// writes nothing more. Any other watermark may be older than the log.
-    fn set_watermark_final(&self, _is_final: bool) -> io::Result<()> {
+    /// Notes that the stored watermark is final: it names the end of the log with these landmarks, and
+    /// the node writes nothing more. `None` durably removes that note.
+    fn set_watermark_final(&self, _landmarks: Option<&[u8]>) -> io::Result<()> {
         Ok(())
     }
 

@@ -8,7 +8,8 @@ use anyhow::Result;
 use futures::{FutureExt, future};
 use keystead_raft::traits::Store;
 use keystead_raft::{
-    Confirmed, HealingAct, HealingOptions, MemberClaim, MembershipStatus, NotConfirmed,
+    AddressHolder, Confirmed, HealingAct, HealingOptions, MemberClaim, MembershipStatus,
+    NotConfirmed,
 };
 use keystead_state::CLUSTER_VERSION;
 use keystead_state::proto::RaiseVersion;
@@ -110,6 +111,7 @@ impl Site {
             node: host.node_id(),
             name: host.member().name,
             watermark: host.disk().read_watermark()?.unwrap_or_default(),
+            landmarks: Vec::new(),
         })
     }
 
@@ -126,11 +128,13 @@ impl Site {
         is_at_recorded_address: bool,
         claim: &MemberClaim,
     ) -> Result<Confirmed, Vec<NotConfirmed>> {
+        let holder =
+            if is_at_recorded_address { AddressHolder::Claimant } else { AddressHolder::Other };
         let mut refusals = Vec::new();
         for running in self.members.iter().filter_map(|at| self.world.hosts[*at].running_node()) {
-            let answers_at = move |_| future::ready(is_at_recorded_address).boxed();
+            let find_holder_of = move |_| future::ready(holder).boxed();
             match running
-                .unless_crashed(running.node.confirm_damaged_member(claim, answers_at))
+                .unless_crashed(running.node.confirm_damaged_member(claim, find_holder_of))
                 .await
             {
                 Some(Ok(confirmed)) => return Ok(confirmed),

@@ -34,8 +34,11 @@ pub(super) async fn note_former_ids(config: &Config, secret: &JoinSecret) -> Res
     }
     let folders = leftover_data(data_dir).unwrap_or_default();
     let earlier = folders.iter().filter_map(|folder| read_member_claim(&config.name, folder).ok());
-    for claim in earlier.chain(own) {
-        former_ids.note(claim.node, IdEnd::Replaced).context("note this node's former id")?;
+    let replaced = earlier.map(|claim| (claim.node, IdEnd::Replaced));
+    // The original may be down just now, so the lack of a refusal proves nothing.
+    let unconfirmed = own.map(|claim| (claim.node, IdEnd::Moved));
+    for (id, end) in replaced.chain(unconfirmed) {
+        former_ids.note(id, end).context("note this node's former id")?;
     }
     Ok(())
 }

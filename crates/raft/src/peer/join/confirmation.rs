@@ -48,6 +48,7 @@ pub fn ask_for_confirmation<'a>(
             node_id: claim.node.0,
             name: claim.name.clone(),
             watermark: claim.watermark.clone().into(),
+            landmarks: claim.landmarks.clone().into(),
             process: claimant.0.to_vec().into(),
         };
         let answer = await_response(client.confirm_member(request)).await?;
@@ -83,6 +84,7 @@ pub(super) async fn answer(
         node: NodeId(request.node_id),
         name: request.name,
         watermark: request.watermark.into(),
+        landmarks: request.landmarks.into(),
     };
     let response = proto::ConfirmMemberResponse { proof, refusal: None, has_moved: false };
     match handler.confirm_member(claim, claimant).await {

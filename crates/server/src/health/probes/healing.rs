@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use keystead_health::{Condition, Finding, Place};
-use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::cluster::{read_member_claim, removed_disks};
 use keystead_lifecycle::recovery::damaged_data;
+use keystead_raft::HUNG_DISK_AFTER;
 use keystead_raft::peer::HealingObstacle;
-use keystead_raft::{HUNG_DISK_AFTER, MemberClaim};
 use keystead_state::proto::RemovedDisk;
 use keystead_types::NodeId;
 
@@ -111,13 +110,9 @@ pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {
     folders.iter().map(|folder| set_aside(facts, folder, has_healed)).collect()
 }
 
-/// Whether this timeline confirmed the very end of a database's log before it was set aside. After a
-/// power cut, the confirmed entry may be older, and the others may have been rolled back to it.
 fn is_history_proven(facts: &Facts<'_>, folder: &Path) -> bool {
-    read_member_claim("", folder).is_ok_and(|claim| {
-        claim.cluster_identity == facts.status.cluster_identity
-            && MemberClaim::covers_whole_log(&folder.join(DATABASE_DIR))
-    })
+    let node = facts.served.server.node();
+    read_member_claim("", folder).is_ok_and(|claim| node.has_whole_log_of(&claim))
 }
 
 fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keystead_health::{Condition, Finding, Place, ServiceState};
-use keystead_raft::{ForkCause, Verdict};
+use keystead_raft::{ForkCause, MemberStatus, Verdict};
 use keystead_state::ClockLeap;
 
 use crate::health::facts::{Facts, privileged};
@@ -123,7 +123,24 @@ fn sealed_voters(facts: &Facts<'_>) -> Vec<String> {
     let is_sealed = |id| notes.silent.get(id).is_some_and(|silence| silence.is_sealed);
     let sealed =
         facts.status.members.iter().filter(|status| status.is_voter && is_sealed(&status.id));
-    sealed.map(|status| status.member.name.clone()).collect()
+    let mut names = Vec::from_iter(sealed.map(|status| status.member.name.clone()));
+    names.sort();
+    names
+}
+
+/// A node with `cluster.learner` and a new disk cannot know that it is the silent member's successor.
+fn left_beside_namesake(silent: &MemberStatus, namesake: &MemberStatus) -> Finding {
+    let command = if silent.is_voter {
+        format!("keystead cluster promote {}", namesake.id)
+    } else {
+        format!("keystead cluster remove {}", silent.id)
+    };
+    let next = format!(
+        "The learner {} has the same name. If it is that machine with a new disk, run `{command}`. \
+         Otherwise start or replace the member.",
+        namesake.id
+    );
+    Finding::new(Condition::MemberUnreachable, Condition::MemberUnreachable.summary(), next)
 }
 
 fn silent_members(facts: &Facts<'_>) -> Vec<Finding> {
@@ -139,10 +156,16 @@ fn silent_members(facts: &Facts<'_>) -> Vec<Finding> {
                         Restart no other member meanwhile.";
             let cause = "A member is sealed, so the cluster tolerates fewer failures.";
             Finding::new(Condition::MemberUnreachable, cause, next)
-        } else if silence.since.elapsed() >= MAX_SILENCE {
-            Finding::of(Condition::MemberUnreachable)
-        } else {
+        } else if silence.since.elapsed() < MAX_SILENCE {
             continue;
+        } else {
+            let is_namesake = |status: &&MemberStatus| {
+                status.member.name == other.member.name && !silent.contains_key(&status.id)
+            };
+            match facts.status.members.iter().find(is_namesake) {
+                Some(namesake) => left_beside_namesake(other, namesake),
+                None => Finding::of(Condition::MemberUnreachable),
+            }
         };
         let role = if other.is_voter { "voter" } else { "learner" };
         let detail = format!("It is the {role} {}, and {own_name} misses it.", other.member);
