@@ -162,7 +162,7 @@ conditions! {
     /// The node has set a damaged database aside, which still takes space.
     DataSetAside: Warning, Member, "docs/operate/members.md#a-database-is-damaged";
     /// Healing has removed a machine whose disk still has the cluster's keys.
-    RemovedDiskHasKeys: Warning, Cluster, "docs/operate/members.md#if-somebody-else-may-get-a-disk";
+    RemovedDiskHasKeys: Advice, Cluster, "docs/operate/members.md#if-somebody-else-may-get-a-disk";
     /// The setting `cluster.heal` is off.
     HealingOff: Advice, Member, "docs/operate/members.md#healing";
 

@@ -24,7 +24,6 @@ EXPECTED_WITH_COMMANDS = {
     "KmipCertificateExpires",
     "OperatorCertificateExpires",
     "OperatorRenewalPaused",
-    "RemovedDiskHasKeys",
 }
 
 
