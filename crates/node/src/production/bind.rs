@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_admin::{AdminListener, AdminSocket};
-use keystead_background::EssentialTask;
+use keystead_admin::AdminListener;
 use keystead_config::Config;
 use keystead_net::listener::Listener;
 use keystead_net::stream_listener::StreamListener;
@@ -15,6 +14,7 @@ use keystead_raft::peer::PeerListener;
 use keystead_server::{NodeCertificates, Readiness};
 use tokio::sync::watch;
 
+use super::admin_socket;
 use super::process::Process;
 use super::renewals::Renewals;
 use crate::serve::start_monitoring_listener;
@@ -81,17 +81,13 @@ pub(super) async fn bind(process: &Process<'_>) -> Result<Ports> {
 
 impl Ports {
     /// Opens the admin socket, unless it is open. Its lock keeps other programs out of the data
-    /// directory. It serves until the process exits, so that operators can also observe a shutdown.
+    /// directory.
     pub(super) async fn open_admin_socket(&mut self, process: &Process<'_>) -> Result<()> {
         if self.has_admin_socket {
             return Ok(());
         }
         let data_dir = &process.config.data_dir;
-        std::fs::create_dir_all(data_dir)?;
-        let socket = AdminSocket::bind(&data_dir.join(AdminSocket::FILE_NAME)).await?;
-        let never = Box::pin(std::future::pending());
-        let serving = socket.serve(self.readiness.clone(), process.audit.clone(), never);
-        EssentialTask::AdminSocket.spawn(serving).detach();
+        admin_socket::open(data_dir, self.readiness.clone(), process.audit.clone()).await?;
         self.has_admin_socket = true;
         Ok(())
     }

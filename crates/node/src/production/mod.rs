@@ -10,6 +10,7 @@
 //!
 //! If the database is damaged, the node takes the phase `heal` in the place of `serve`.
 
+mod admin_socket;
 mod bind;
 mod damaged_database;
 mod heal;

@@ -60,6 +60,12 @@ pub fn to_json(
             (Condition::NotReady, Some(reason)) => listed.with_reason(reason),
             // The node knows which of the other members are sealed.
             (Condition::NoQuorum, _) => own_finding(*situation).unwrap_or(listed),
+            (Condition::DatabaseDamaged, _) => Finding::new(
+                *situation,
+                "The node serves, but its data directory is gone. Its memory may be the last copy.",
+                "Do not stop the node. Put the data directory back, or create an empty one for the \
+                 node's user. Then run `keystead health`.",
+            ),
             _ => listed,
         };
         json!({ "Name": found.condition, "Meaning": found.cause, "Next": found.next })
