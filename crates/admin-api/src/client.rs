@@ -80,9 +80,12 @@ pub enum AdminClientError {
         certificate: check admin.client_ca in its configuration"
     )]
     CertificateRejected { address: String, cause: io::Error },
-    /// The node's or the operator's certificate is no longer valid. The text names the way back.
+    /// The operator's certificate is no longer valid. The text names the way back.
     #[error("{0}")]
     Expired(String),
+    /// Like `Expired`, for the node's certificate, and perhaps the operator's too.
+    #[error("{0}")]
+    NodeExpired(String),
     /// The text has the failure of each machine.
     #[error(
         "no machine of the profile answers: {0}. To ask another machine, add --address HOST:9473"
@@ -100,6 +103,9 @@ pub enum AdminClientError {
     /// The request was based on state that has changed since.
     #[error("the node refused: {0}")]
     StateChanged(String),
+    /// The node cannot even tell its health yet, for example because it waits to join a cluster.
+    #[error("the node refused: {0}")]
+    NotStarted(String),
     /// The node returned an error.
     #[error("the node refused: {0}")]
     Refused(String),
@@ -260,6 +266,20 @@ impl AdminClient {
         answers: &mut ResponseStream<T>,
     ) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| status_to_error(&status))
+    }
+
+    pub async fn health(
+        &mut self,
+        request: proto::HealthRequest,
+    ) -> Result<proto::HealthResponse, AdminClientError> {
+        match self.api().health(request).await {
+            Err(status)
+                if status.code() == tonic::Code::Unavailable && status.source().is_none() =>
+            {
+                Err(AdminClientError::NotStarted(status.message().into()))
+            }
+            reply => reply.into_message(),
+        }
     }
 
     pub async fn status(&mut self) -> Result<proto::StatusResponse, AdminClientError> {

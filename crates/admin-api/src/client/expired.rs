@@ -18,6 +18,7 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
         AdminClientError::CertificateRejected { .. } | AdminClientError::Connection { .. } => {}
         _ => return error,
     }
+    let has_node_expired = !causes.is_empty();
     let chain = CertificateFacts::from_file(&node.certificate_file);
     if let Some(own) = chain.first().filter(|own| own.expires < machine_time()) {
         causes.push(format!(
@@ -38,7 +39,14 @@ pub(super) fn explain(node: &RemoteNode, error: AdminClientError) -> AdminClient
             node.address
         ));
     }
-    if causes.is_empty() { error } else { AdminClientError::Expired(causes.join(". Also, ")) }
+    let text = causes.join(". Also, ");
+    if has_node_expired {
+        AdminClientError::NodeExpired(text)
+    } else if causes.is_empty() {
+        error
+    } else {
+        AdminClientError::Expired(text)
+    }
 }
 
 fn is_expiry(error: &io::Error) -> bool {

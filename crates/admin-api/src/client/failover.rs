@@ -99,9 +99,9 @@ fn least_unfit(all: Vec<Unfit>) -> Result<(usize, AdminClient), AdminClientError
             }
             // The operator's own files are at fault.
             Unfit::Unreachable(error @ AdminClientError::Tls(_)) => return Err(error),
-            Unfit::Unreachable(error @ AdminClientError::Expired(_)) => {
-                expired = expired.or(Some(error))
-            }
+            Unfit::Unreachable(
+                error @ (AdminClientError::Expired(_) | AdminClientError::NodeExpired(_)),
+            ) => expired = expired.or(Some(error)),
             Unfit::Unreachable(error) => failures.push(error.to_string()),
         }
     }

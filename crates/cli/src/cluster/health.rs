@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
-use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
+use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::HealthRequest;
 use keystead_crypto::random;
 use keystead_health::{Answer, Condition, Finding, Severity, Status};
@@ -108,7 +108,9 @@ impl HealthArguments {
 
 /// Whether the nodes are at fault, and not this command's arguments, files or rights.
 fn is_silence(error: &anyhow::Error) -> bool {
-    use AdminClientError::{Connection, NoAnswer, NoMachine, NoNode, NotSent, Unreachable};
+    use AdminClientError::{
+        Connection, NoAnswer, NoMachine, NoNode, NodeExpired, NotSent, NotStarted, Unreachable,
+    };
     matches!(
         error.downcast_ref(),
         Some(
@@ -116,7 +118,9 @@ fn is_silence(error: &anyhow::Error) -> bool {
                 | Connection { .. }
                 | Unreachable { .. }
                 | NoMachine(_)
+                | NodeExpired(_)
                 | NotSent
+                | NotStarted(_)
                 | NoAnswer(_)
         )
     )
@@ -127,7 +131,7 @@ pub async fn ask(mut client: AdminClient) -> Result<Answer> {
 }
 
 async fn ask_once(client: &mut AdminClient, check_id: Option<u64>) -> Result<Answer> {
-    let response = client.api().health(HealthRequest { check_id }).await.into_message()?;
+    let response = client.health(HealthRequest { check_id }).await?;
     let answer = Answer::decode(&response.json);
     let mut answer = answer.context("this release cannot read the node's answer")?;
     if check_id.is_some() && !response.honours_check_id {
