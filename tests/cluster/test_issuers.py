@@ -8,7 +8,7 @@ from cluster.issuer_search import IssuerSearch
 from cluster.machine_clock import needs_libfaketime
 from cluster.renewing_site import PASSPHRASE, prepared
 from cluster.test_healing import HEAL, zero_manifest
-from support import archive_sites, health, sealing
+from support import archive_sites, health, ports, sealing
 from support.certificates import DAY
 from support.releases import SIXTH
 from support.remote_operators import records
@@ -98,6 +98,15 @@ def test_a_cluster_of_release_0_6_follows_the_advice_and_clients_keep_their_ca(t
         search, in_backup = search_backup(site, earlier)
         assert in_backup == search.in_archive(tmp_path / "place") == set(earlier)
 
+        for renews in (False, True):
+            site.stop()
+            for node in site.nodes:
+                node.own["tls"]["renew"] = renews
+                node.configure()
+            site.start()
+            commands = str(health.see(first, "IssuersInBackups")["Commands"])
+            assert ("--auto-renew" in commands) != renews
+
         health.follow(first, advice, site.take_step)
         health.see_end(first, "IssuersInBackups")
         health.see_end(second, "NodeIssuerOutdated")
@@ -134,3 +143,40 @@ def test_a_node_serves_no_chain_that_fails_its_proof():
         assert site.is_trusted(node)
         health.follow(node, failure, site.take_step)
         health.see_end(node, "NodeRenewalFails")
+
+
+@pytest.mark.slow
+def test_an_installed_chain_that_has_lost_its_issuer_is_reported_and_not_served():
+    with prepared() as site:
+        [node] = site.nodes
+        file = node.folder / "tls.crt"
+        chain = file.read_text()
+        file.write_text(chain[: chain.rindex("-----BEGIN")])
+        assert "lacks the issuer" in health.see(node, "WouldNotStart")["Cause"]
+        site.wait(lambda: "cannot load the new TLS certificate" in node.output())
+        assert site.is_trusted(node)
+        file.write_text(chain)
+        health.see_end(node, "WouldNotStart")
+
+
+@pytest.mark.slow
+def test_a_monitor_with_a_profile_is_paged_for_an_expired_node_and_for_an_empty_one():
+    with prepared() as site:
+        [node] = site.nodes
+        node.own["tls"]["renew"] = False
+        node.configure().restart()
+        site.clock.advance(300 * DAY)
+        site.from_kit("monitor", "--reader=monitor")
+        site.clock.advance(70 * DAY)
+        done = site.use("monitor", "health", "--must-answer")
+        assert (done.returncode, "has expired" in done.stdout) == (2, True), done.stdout
+
+        site.kill()
+        site.from_kit("renewed")
+        node.empty()
+        node.own["cluster"] = {"seeds": [node.peers, f"127.0.0.1:{ports.take(1)[0]}"]}
+        site.install(node)
+        node.launch()
+        done = site.use("monitor", "health", "--must-answer")
+        site.kill()
+        assert (done.returncode, "waits to join" in done.stdout) == (2, True), done.stdout

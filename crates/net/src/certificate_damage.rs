@@ -1,4 +1,4 @@
-//! Notices that a few bytes of a certificate in a file have changed.
+//! Notices that a few bytes of a certificate in a file have changed, or that a kit's chain is broken.
 //!
 //! Such a file still loads, and its issuer is often not at hand to verify it. But two certificates
 //! that were really issued differ at least in their signatures, and so in dozens of bytes.
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
+use crate::certificate_facts::{CertificateFacts, NODE_ISSUER};
 use crate::tls_files::read_pem;
 
 const MAX_DAMAGED_BYTES: usize = 16;
@@ -37,6 +38,15 @@ impl KnownCertificates {
         }
         false
     }
+}
+
+/// Whether a certificate names a machine's issuer, and the chain has none that has signed it.
+pub(crate) fn is_broken_kit_chain(chain: &[CertificateDer<'_>]) -> bool {
+    let mut parsed = chain.iter().filter_map(|der| CertificateFacts::parse(der));
+    let Some(own) = parsed.find(|certificate| certificate.issuer.starts_with(NODE_ISSUER)) else {
+        return false;
+    };
+    !chain.iter().any(|issuer| own.is_server_of(issuer, own.expires))
 }
 
 fn is_almost_equal(one: &[u8], other: &[u8]) -> bool {

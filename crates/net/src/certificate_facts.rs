@@ -18,6 +18,8 @@ use crate::tls_files::read_pem;
 /// The common names of the CAs in a recovery kit begin like this.
 pub const KIT_NODE_CA: &str = "Keystead node CA ";
 pub const KIT_OPERATOR_CA: &str = "Keystead operator CA ";
+/// The common name of a machine's issuer begins like this.
+pub const NODE_ISSUER: &str = "Keystead node issuer ";
 /// The common name of the cluster's issuer for operators begins like this.
 pub const OPERATOR_ISSUER: &str = "Keystead operator issuer ";
 /// The subject of the certificates that a recovery kit gives to nodes.

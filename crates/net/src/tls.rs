@@ -19,6 +19,7 @@ use rustls::server::{ClientHello, NoClientAuth, NoServerSessionStorage, Resolves
 use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, SupportedProtocolVersion, version};
 
+use crate::certificate_damage::is_broken_kit_chain;
 use crate::certificate_facts::CertificateFacts;
 use crate::chain;
 use crate::client_certificate::{ClientCaConfig, ClientCaVerifier};
@@ -312,9 +313,13 @@ pub fn load_certified_key(
     if chain.is_empty() {
         return Err(TlsError::NoCertificate { path: cert.to_owned() });
     }
+    let ordered = chain::in_order(&chain);
+    if is_broken_kit_chain(&ordered) {
+        return Err(TlsError::BrokenKitChain { path: cert.to_owned() });
+    }
     let private_key = read_private_key(key)?;
     // The key may belong to the first certificate, although that is not the leaf.
-    CertifiedKey::from_der(chain::in_order(&chain), private_key.clone_key(), provider)
+    CertifiedKey::from_der(ordered, private_key.clone_key(), provider)
         .or_else(|_| CertifiedKey::from_der(chain, private_key, provider))
         .map_err(|cause| TlsError::KeyMismatch {
             cert: cert.to_owned(),

@@ -16,6 +16,11 @@ pub enum TlsError {
     InvalidCertificate { path: PathBuf, cause: pem::Error },
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
     NoCertificate { path: PathBuf },
+    #[error(
+        "{path} is damaged: it lacks the issuer that has signed its certificate, so clients would \
+        refuse it; put the file back, or install the machine's folder again"
+    )]
+    BrokenKitChain { path: PathBuf },
     /// The key file is not PEM, or contains no private key.
     #[error("{path} holds no readable PEM private key: {}", describe_error(cause))]
     InvalidKey { path: PathBuf, cause: pem::Error },

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use keystead_admin_api::READER_URI;
 use keystead_crypto::random;
 use keystead_lifecycle::renewal::{SigningCa, to_pem};
-use keystead_net::certificate_facts::{CertificateFacts, NODE_SUBJECT, machine_time};
+use keystead_net::certificate_facts::{CertificateFacts, NODE_ISSUER, NODE_SUBJECT, machine_time};
 use keystead_types::lower_hex;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -83,7 +83,7 @@ impl Authority {
         if !self.allows_intermediate() {
             return Ok(Secret([self.certificate(), self.identity.key.0.as_str()].concat()));
         }
-        let name = format!("Keystead node issuer {}", lower_hex(&random::bytes::<4>()?));
+        let name = format!("{NODE_ISSUER}{}", lower_hex(&random::bytes::<4>()?));
         let mut intermediate = ca_parameters(&name)?;
         intermediate.not_after = OffsetDateTime::from_unix_timestamp(self.expires)?;
         intermediate.custom_extensions.push(policy.name_constraints(hosts)?);

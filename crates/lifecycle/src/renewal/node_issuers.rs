@@ -20,7 +20,7 @@ use keystead_state::proto::{DropNodeIssuers, NodeIssuer};
 use zeroize::Zeroizing;
 
 use super::error::RenewalError;
-use super::proof::{check_new, root_of};
+use super::proof::{check_issuer, check_new, root_of};
 use super::rules::{operation, save};
 use super::signing::SigningCa;
 
@@ -92,9 +92,11 @@ impl MachineIssuer {
     fn suits(&self, installed: &[CertificateFacts]) -> bool {
         let [own, issuers @ ..] = installed else { return false };
         let limits = &self.ca.certificate.name_constraints;
+        // An operator may have appended the root.
+        let mut intermediates = issuers.iter().filter(|issuer| issuer.subject != issuer.issuer);
         self.root == root_of(installed)
             && self.names == own.names
-            && issuers.iter().all(|issuer| issuer.name_constraints == *limits)
+            && intermediates.all(|issuer| issuer.name_constraints == *limits)
     }
 
     /// Makes a certificate on trial, so that a damaged issuer never replaces one that works.
@@ -102,6 +104,7 @@ impl MachineIssuer {
         let own = chain.first().ok_or(RenewalError::DamagedIssuer)?;
         let time = self.ca.certificate.begins;
         let trial = self.ca.renew_for_node(own, time, time)?;
+        check_issuer(&trial, chain)?;
         Ok(check_new(&trial, chain, time)?)
     }
 

@@ -217,6 +217,29 @@ async fn no_flipped_bit_of_the_renewed_file_is_served() {
 }
 
 #[tokio::test]
+async fn a_damaged_issuer_in_the_installed_chain_is_not_served() {
+    for is_renewed in [false, true] {
+        let mut machine = Machine::new().await;
+        machine.hand_over(LOCAL_ISSUER_MARK, &machine.issuer);
+        let day = if is_renewed { 100 } else { 1 };
+        machine.serve_on(day).await;
+        let mut der = machine.issuer.facts.der.to_vec();
+        *der.last_mut().unwrap() ^= 1;
+        machine.installed[1].der = der.into();
+        assert_eq!(machine.serve_on(day).await[1], machine.issuer.facts, "{is_renewed}");
+    }
+}
+
+#[tokio::test]
+async fn a_chain_to_which_an_operator_has_appended_the_root_is_renewed() {
+    for mut machine in [Machine::new().await, Machine::of_release_0_6().await] {
+        machine.hand_over("", &machine.issuer);
+        machine.installed.push(machine.root.facts.clone());
+        assert!(machine.serve_on(TODAY).await[0].is_valid_at(machine.calendar.day(TODAY)));
+    }
+}
+
+#[tokio::test]
 async fn a_running_node_repairs_the_renewed_file() {
     let machine = Machine::new().await;
     machine.hand_over(LOCAL_ISSUER_MARK, &machine.issuer);
@@ -224,7 +247,7 @@ async fn a_running_node_repairs_the_renewed_file() {
     let (node, _) = machine.start();
     fs::write(machine.file("tls-renewed.crt"), "damaged").unwrap();
     node.check(&machine.region, machine.calendar.day(TODAY)).await.unwrap();
-    assert_eq!(renewed_file::read(machine.data.path()), Ok(renewed));
+    assert_eq!(renewed_file::read(machine.data.path(), &[]), Ok(renewed));
 }
 
 #[tokio::test]

@@ -23,7 +23,9 @@ use parking_lot::Mutex;
 
 use super::error::RenewalError;
 use super::node_issuers::{MachineIssuer, drop_from_state, follow_root_key, take_handover};
-use super::proof::{Flaw, check_fit, check_new, check_signature, is_damaged_copy, root_of};
+use super::proof::{
+    Flaw, check_fit, check_issuer, check_new, check_signature, is_damaged_copy, root_of,
+};
 use super::renewed_file;
 use super::rules::{Rounds, is_due, lasts_too_long, may_propose, operation};
 use super::signing::SigningCa;
@@ -57,8 +59,9 @@ pub struct RenewalStatus {
 
 /// Returns the file whose chain a node presents: the installed one, or its renewal.
 pub fn served_file(installed: &Path, data_dir: &Path) -> PathBuf {
-    let renewed = renewed_file::read(data_dir).unwrap_or_default();
-    if supersedes(&renewed, &CertificateFacts::from_file(installed), machine_time()) {
+    let installed_chain = CertificateFacts::from_file(installed);
+    let renewed = renewed_file::read(data_dir, &installed_chain).unwrap_or_default();
+    if supersedes(&renewed, &installed_chain, machine_time()) {
         return renewed_file::path(data_dir);
     }
     installed.to_owned()
@@ -85,7 +88,9 @@ impl NodeRenewal {
     /// Presents an earlier renewal at once, so that a sealed node has it too. It does so even if
     /// renewal is off by now, because the installed certificate may have expired long ago.
     pub fn start(data_dir: &Path, is_on: bool, listeners: Vec<ServedChain>) -> Self {
-        let renewed = renewed_file::read(data_dir).inspect_err(|flaw| warn_of_damage(*flaw));
+        let installed = listeners.first().map(ServedChain::installed).unwrap_or_default();
+        let renewed =
+            renewed_file::read(data_dir, &installed).inspect_err(|flaw| warn_of_damage(*flaw));
         let renewal = Self {
             data_dir: data_dir.to_owned(),
             is_on,
@@ -179,7 +184,8 @@ impl NodeRenewal {
         let is_too_long =
             self.renewed.load().first() == Some(own) && lasts_too_long(own.expires, latest);
         let can_last_longer = is_due(own, latest) && own.expires < ca.expires;
-        ca.is_valid_at(now) && (now < own.begins || is_too_long || can_last_longer)
+        let is_damaged = served.get(1).is_some_and(|issuer| is_damaged_copy(issuer, ca));
+        ca.is_valid_at(now) && (now < own.begins || is_damaged || is_too_long || can_last_longer)
     }
 
     async fn renew(
@@ -321,5 +327,8 @@ fn supersedes(
 ) -> bool {
     let rank =
         |chain: &[CertificateFacts]| chain.first().map(|own| (own.is_valid_at(now), own.expires));
-    check_fit(renewed, installed).is_ok() && rank(renewed) > rank(installed)
+    // The renewed chain is proved, so of two copies of one issuer, the installed one is damaged.
+    let is_installed_damaged = check_issuer(installed, renewed).is_err();
+    check_fit(renewed, installed).is_ok()
+        && (is_installed_damaged || rank(renewed) > rank(installed))
 }

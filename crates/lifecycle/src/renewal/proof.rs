@@ -1,7 +1,7 @@
 //! What a node proves of a renewed chain before it presents it.
 //!
-//! A node does not have the CA that clients trust. It knows a genuine issuer from its installed chain,
-//! which `cluster install` has verified, or from the issuer that it keeps encrypted.
+//! A node does not have the CA that clients trust. It knows a genuine issuer from the one that it keeps
+//! encrypted, from a file with a checksum, or else from the chain that `cluster install` has verified.
 
 use keystead_net::certificate_facts::CertificateFacts;
 use keystead_types::UnixMillis;
@@ -47,13 +47,21 @@ pub(super) fn check_fit(
     chain: &[CertificateFacts],
     installed: &[CertificateFacts],
 ) -> Result<(), Flaw> {
-    let ([new, issuer], [old, known_issuers @ ..]) = (chain, installed) else {
+    let ([new, _issuer], [old, ..]) = (chain, installed) else {
         return Err(Flaw::Shape);
     };
     require(new.public_key == old.public_key, Flaw::Key)?;
     require(new.names == old.names, Flaw::Names)?;
-    let is_damaged = known_issuers.iter().any(|known| is_damaged_copy(issuer, known));
-    require(root_of(chain) == root_of(installed) && !is_damaged, Flaw::Issuer)
+    require(root_of(chain) == root_of(installed), Flaw::Issuer)
+}
+
+/// Proves the issuer of a chain that has no checksum, as far as the installed chain allows.
+pub(super) fn check_issuer(
+    chain: &[CertificateFacts],
+    installed: &[CertificateFacts],
+) -> Result<(), Flaw> {
+    let issuers = chain.get(1).zip(installed.get(1));
+    require(!issuers.is_some_and(|(issuer, known)| is_damaged_copy(issuer, known)), Flaw::Issuer)
 }
 
 /// Each issuer has a random name, so no two genuine ones have the same.

@@ -11,7 +11,7 @@ use keystead_net::certificate_facts::CertificateFacts;
 use keystead_types::lower_hex;
 
 use super::error::RenewalError;
-use super::proof::{Flaw, check_signature};
+use super::proof::{Flaw, check_issuer, check_signature};
 use super::rules::save;
 use super::signing::to_pem;
 
@@ -22,15 +22,18 @@ pub(super) fn path(data_dir: &Path) -> PathBuf {
 }
 
 /// Returns an empty chain if the file cannot be read.
-pub(super) fn read(data_dir: &Path) -> Result<Vec<CertificateFacts>, Flaw> {
+pub(super) fn read(
+    data_dir: &Path,
+    installed: &[CertificateFacts],
+) -> Result<Vec<CertificateFacts>, Flaw> {
     let Ok(contents) = fs::read(path(data_dir)) else { return Ok(Vec::new()) };
     let text = str::from_utf8(&contents).map_err(|_| Flaw::Shape)?;
-    if let Some((lines, checksum)) = text.split_once(CHECKSUM_LABEL)
-        && checksum.trim_end() != checksum_of(lines)
-    {
-        return Err(Flaw::Checksum);
-    }
     let chain = CertificateFacts::from_pem(&contents);
+    match text.split_once(CHECKSUM_LABEL) {
+        Some((lines, checksum)) if checksum.trim_end() == checksum_of(lines) => {}
+        Some(_) => return Err(Flaw::Checksum),
+        None => check_issuer(&chain, installed)?,
+    }
     check_signature(&chain)?;
     Ok(chain)
 }

@@ -68,12 +68,13 @@ fn node_cannot_renew(facts: &Facts<'_>) -> Option<Finding> {
 
 /// Returns the advice for the issuers of 0.6.0. One round of installations follows all of it.
 fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
-    let renewal = facts.readiness.certificates.renewal.as_ref().filter(|renewal| renewal.is_on);
-    let Some(issuer) = renewal.and_then(|renewal| renewal.status().issuer) else {
+    let renewal = facts.readiness.certificates.renewal.as_ref();
+    let Some(renewal) = renewal.filter(|renewal| renewal.prepared_host().is_some()) else {
         return Vec::new();
     };
     let mut found = Vec::new();
-    if issuer.name_constraints.is_some_and(|limits| limits.precede_basic_constraints) {
+    let limits = renewal.status().issuer.and_then(|issuer| issuer.name_constraints);
+    if renewal.is_on && limits.is_some_and(|limits| limits.precede_basic_constraints) {
         found.push(Finding::new(
             Condition::NodeIssuerOutdated,
             "The node's issuer is from 0.6.0, and wolfSSL refuses the certificates that it renews.",
@@ -94,10 +95,16 @@ fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
                  together with its seal, lets a thief pose as these machines."
             ),
             "Install new folders, without a restart, and keep the new kit. Clients keep their \
-             ca.pem. The issuers in earlier backups stay valid until the CA has a successor.",
+             ca.pem, but those that `keystead cluster prepare` names fail from the installation on. \
+             The issuers in earlier backups stay valid until the CA has a successor.",
         ));
     }
-    let option = if can_be_local { " --local-issuers" } else { "" };
+    // Only a machine that receives an issuer of its own takes its earlier ones out of the state.
+    let option = match (can_be_local, renewal.is_on) {
+        (false, _) => "",
+        (true, true) => " --local-issuers",
+        (true, false) => " --auto-renew --local-issuers",
+    };
     let members = member_names(facts);
     let with_steps = |finding| with_folders(finding, "issuers", option, &members, facts.now);
     found.into_iter().map(with_steps).collect()
