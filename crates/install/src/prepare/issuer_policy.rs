@@ -34,7 +34,7 @@ pub struct IssuerArguments {
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IssuerPolicy {
-    is_local: bool,
+    pub is_local: bool,
     /// The name constraints are not critical, so a client that does not know them ignores them.
     pub risks_forged_names: bool,
     /// The issuer of a machine with an IP address has no constraint on addresses.
@@ -49,6 +49,10 @@ impl IssuerPolicy {
         self.is_local |= arguments.local_issuers;
         self.risks_forged_names |= arguments.risk_forged_names;
         self.risks_forged_addresses |= arguments.risk_forged_addresses;
+    }
+
+    pub fn risks(self) -> [bool; 2] {
+        [self.risks_forged_names, self.risks_forged_addresses]
     }
 
     /// Tells the node where to keep this issuer.

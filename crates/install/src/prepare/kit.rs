@@ -117,6 +117,10 @@ impl Contents for Kit {
             || self.renews.is_some()
             || self.is_self_maintaining
     }
+
+    fn needs_release_0_7(&self) -> bool {
+        self.history.mentions_issuer_risks()
+    }
 }
 
 impl Kit {
@@ -161,15 +165,20 @@ impl Kit {
             ensure!(is_allowed, "with --drill-machine, --replace takes only admin-key");
         }
         let earlier_protocols = self.protocols;
+        let earlier_risks = self.issuers.risks();
         arguments.remove.iter().try_for_each(|option| self.remove(*option, arguments))?;
         self.protocols.transit |= arguments.transit;
         self.protocols.kmip |= arguments.kmip;
         self.archives_before_use =
-            self.protocols.kmip && (self.archives_before_use || arguments.kmip);
+            self.protocols.kmip && (self.archives_before_use || !earlier_protocols.kmip);
         self.issuers.apply(&arguments.issuers);
         // Release 0.5.0 cannot read this entry, so only a kit that uses the options has it.
         if self.protocols != earlier_protocols {
             self.history.record(Setting::Protocols, &serde_json::to_vec(&self.protocols)?);
+        }
+        // Likewise for release 0.6.0, which would also drop these options from the kit.
+        if self.issuers.risks() != earlier_risks {
+            self.history.record(Setting::IssuerRisks, &self.issuers.risks().map(u8::from));
         }
         self.apply_machines(arguments)?;
         self.buckets.apply(arguments)?;
@@ -226,7 +235,13 @@ impl Kit {
     /// Returns the oldest release that can install the machines' folders. `cluster install` began
     /// with 0.5.0.
     pub fn minimum_release(&self) -> &'static str {
-        if self.needs_release_0_6() { "0.6.0" } else { "0.5.0" }
+        if self.needs_release_0_7() {
+            "0.7.0"
+        } else if self.needs_release_0_6() {
+            "0.6.0"
+        } else {
+            "0.5.0"
+        }
     }
 
     /// Returns the CA that gives the machines their issuers, if they renew their certificates.

@@ -257,8 +257,14 @@ fn summary(kit: &Kit, release: &str, arguments: &PrepareArguments) -> Result<Vec
         lines.push(renewal_summary(kit)?);
         lines.extend(refusing_clients::summary(kit));
         lines.extend(arguments.renewal.further_steps());
+        if kit.archives_before_use && kit.buckets.backups.is_some() {
+            lines.push("For KMIP, a new key is usable only once the archive has it.".into());
+        }
     }
     lines.push(release_summary(release, arguments));
+    if kit.issuers.is_local && kit.renewing_ca().is_some() && arguments.drill.is_none() {
+        lines.push("Only 0.7.0 or later keeps the machines' issuers out of the backups.".into());
+    }
     lines.push("\nInstall the folders in this order:".into());
     let adds_machines = !arguments.add_machine.is_empty();
     for (host, option) in installations(kit, arguments) {

@@ -391,6 +391,30 @@ fn a_kit_needs_release_0_6_only_if_release_0_5_would_lose_a_part() {
     }
 }
 
+#[test]
+fn an_older_kit_or_release_does_not_undo_a_risk_option_silently() {
+    let mut kit = Laptop::new().prepare_production();
+    assert_eq!(kit.minimum_release(), "0.6.0");
+    for option in ["--risk-forged-names", "--remove=risk-forged-names"] {
+        let older = kit.history.clone();
+        let line = CommandLine::try_parse_from(["prepare", "next", "--kit=kit", option]).unwrap();
+        kit.apply(&line.arguments).unwrap();
+        assert_eq!(older.changes_from(&kit.history).reverted, ["the --risk options"], "{option}");
+        assert_eq!(kit.minimum_release(), "0.7.0");
+    }
+}
+
+#[test]
+fn only_a_cluster_that_begins_to_serve_kmip_gets_the_strict_archive() {
+    for has_served_kmip in [false, true] {
+        let mut kit = Laptop::new().prepare_production();
+        kit.protocols.kmip = has_served_kmip;
+        let line = CommandLine::try_parse_from(["prepare", "next", "--kit=kit", "--kmip"]).unwrap();
+        kit.apply(&line.arguments).unwrap();
+        assert_eq!(kit.archives_before_use, !has_served_kmip);
+    }
+}
+
 /// Returns the kit and a machine's secrets from an archive of `tests/data`, and checks what all
 /// releases have. The frozen certificates expire, so this reads only the encrypted files.
 fn open_frozen(commit: &str) -> (Kit, MachineSecrets) {

@@ -21,6 +21,8 @@ use zeroize::{Zeroize, Zeroizing};
 const FORMAT: u32 = 1;
 /// The layout is the same. At this number, release 0.5.0 asks for a newer version.
 const FORMAT_SINCE_0_6: u32 = 2;
+/// Likewise for release 0.6.0.
+const FORMAT_SINCE_0_7: u32 = 3;
 const LINE_BYTES: usize = 48;
 /// The root key of such a file belongs to no cluster.
 const NO_CLUSTER: [u8; 16] = [0; 16];
@@ -41,6 +43,11 @@ pub trait Contents: Serialize + DeserializeOwned {
 
     /// Whether release 0.5.0 would misread these contents, or call them damaged.
     fn needs_release_0_6(&self) -> bool {
+        false
+    }
+
+    /// Likewise for release 0.6.0.
+    fn needs_release_0_7(&self) -> bool {
         false
     }
 }
@@ -71,8 +78,15 @@ pub fn encrypt<T: Contents>(contents: &T, seal: &Seal) -> Result<String> {
     let key = RootKey::generate()?;
     let wrapped = seal.wrap(&key, ClusterId::new(NO_CLUSTER))?;
     let json = Zeroizing::new(serde_json::to_vec(contents)?);
+    let format = if contents.needs_release_0_7() {
+        FORMAT_SINCE_0_7
+    } else if contents.needs_release_0_6() {
+        FORMAT_SINCE_0_6
+    } else {
+        FORMAT
+    };
     let envelope = Envelope {
-        format: if contents.needs_release_0_6() { FORMAT_SINCE_0_6 } else { FORMAT },
+        format,
         seal_id: wrapped.seal_id,
         parameters: wrapped.parameters,
         check_value: wrapped.check_value,
@@ -99,7 +113,7 @@ pub fn read<T: Contents>(
     let damaged = || format!("{name} is damaged or incomplete; use another copy");
     let envelope = decode(rest).with_context(damaged)?;
     ensure!(
-        [FORMAT, FORMAT_SINCE_0_6].contains(&envelope.format),
+        [FORMAT, FORMAT_SINCE_0_6, FORMAT_SINCE_0_7].contains(&envelope.format),
         "{name} needs a newer version of Keystead"
     );
     let wrapped = WrappedRootKey {

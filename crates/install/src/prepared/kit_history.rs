@@ -15,6 +15,7 @@ pub enum Setting {
     Buckets,
     LoadBalancer,
     Protocols,
+    IssuerRisks,
 }
 
 impl Setting {
@@ -25,6 +26,7 @@ impl Setting {
             Self::Buckets => "the buckets or their access key",
             Self::LoadBalancer => "the load balancer",
             Self::Protocols => "transit or KMIP",
+            Self::IssuerRisks => "the --risk options",
         }
     }
 }
@@ -50,6 +52,10 @@ impl KitHistory {
 
     pub fn mentions_protocols(&self) -> bool {
         self.0.contains_key(&Setting::Protocols)
+    }
+
+    pub fn mentions_issuer_risks(&self) -> bool {
+        self.0.contains_key(&Setting::IssuerRisks)
     }
 
     pub fn changes_from(&self, installed: &Self) -> Changes {

@@ -77,6 +77,10 @@ impl Contents for MachineSecrets {
     fn needs_release_0_6(&self) -> bool {
         self.history.mentions_protocols() || self.backup_directory.is_some()
     }
+
+    fn needs_release_0_7(&self) -> bool {
+        self.history.mentions_issuer_risks()
+    }
 }
 
 pub struct MachineFolder {
