@@ -43,9 +43,9 @@ impl Pressure {
         let with_slack = now.trail_bytes.saturating_add(floor.slack());
         let ceiling = match self.ceiling {
             Some(ceiling) if missing > 0 => ceiling,
-            // The trail has probably taken this before a restart, and must not get new slack.
-            None if missing <= 2 * floor.slack() => with_slack.saturating_sub(missing),
-            _ => with_slack,
+            Some(_) => with_slack,
+            // The trail itself may have taken the missing space before a restart, or another program.
+            None => with_slack.saturating_sub(missing.min(floor.slack() - floor.slack() / 8)),
         };
         let ceiling = ceiling.min(now.trail_bytes.saturating_add(now.free_bytes / 2));
         self.ceiling = Some(ceiling);

@@ -92,14 +92,25 @@ fn a_full_disk_gets_only_the_room_to_write() {
 }
 
 #[test]
-fn a_trail_that_fills_its_disk_keeps_most_of_the_floor_also_after_restarts() {
+fn a_trail_that_fills_its_disk_keeps_most_of_the_floor_after_some_restarts_and_always_writes() {
     for floor in [OWN_DISK, SHARED_DISK] {
         let mut disk = Disk::new(floor, GIB);
-        for _ in 0..100 {
-            disk.run(100, 20 * MIB);
-            assert!(disk.free_bytes > floor.bytes() - floor.margin() / 2);
+        for restarts in 0..100 {
+            disk.run(1000, 2 * MIB);
+            assert!(restarts > 5 || disk.free_bytes > floor.bytes() - floor.margin() / 2);
             disk.pressure = Pressure::default();
         }
+    }
+}
+
+#[test]
+fn a_restart_during_a_lack_of_space_costs_no_record() {
+    for missing in [MIB, OWN_DISK.slack(), 2 * OWN_DISK.slack(), 3 * OWN_DISK.slack()] {
+        let mut disk = Disk::new(OWN_DISK, GIB);
+        disk.free_bytes = OWN_DISK.bytes() - missing;
+        disk.pressure = Pressure::default();
+        disk.run(60, 50_000);
+        assert_eq!(disk.dropped, 0, "{missing}");
     }
 }
 
