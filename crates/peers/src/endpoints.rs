@@ -68,7 +68,9 @@ impl<'a> Comparison<'a> {
         let new = answering.iter().filter(|endpoint| !peer.endpoints.contains(endpoint));
         endpoints.extend(new.map(|endpoint| (*endpoint).clone()));
         // A probe may fail by chance, so former members stay until a present one is known.
-        if endpoints.iter().any(|endpoint| self.announced.contains(endpoint)) {
+        // A sole member may be in a recovery, which an operator can repeat on another machine.
+        let is_known = endpoints.iter().any(|endpoint| self.announced.contains(endpoint));
+        if is_known && self.announced.len() > 1 {
             endpoints
                 .retain(|endpoint| !in_doubt.contains(&endpoint) || answering.contains(&endpoint));
         }

@@ -43,6 +43,7 @@ fn endpoints_follow_the_members_as_far_as_probes_confirm_it() {
         ("abc", "def", "abc", "abc", "new names that only the peer can resolve"),
         ("abc", "def", "", "abc", "probes that all fail"),
         ("abc", "def", "def", "def", "new machines"),
+        ("abc", "a", "a", "abc", "a recovery from one member"),
         ("abc", "", "", "abc", "a peer that announces nothing"),
         ("x", "abd", "abd", "x", "only a load balancer"),
         ("xabc", "abd", "abd", "xabd", "a load balancer that is down"),
@@ -56,8 +57,10 @@ fn endpoints_follow_the_members_as_far_as_probes_confirm_it() {
 
 #[test]
 fn a_former_member_goes_once_it_is_silent() {
-    let mut peer = peer_at("ab");
-    for (members, answering, expected) in [("ab", "ab", "ab"), ("a", "ab", "ab"), ("a", "a", "a")] {
+    let mut peer = peer_at("abc");
+    for (members, answering, expected) in
+        [("abc", "abc", "abc"), ("ab", "abc", "abc"), ("ab", "ab", "ab")]
+    {
         follow(&mut peer, &endpoints(members), &endpoints(answering));
         assert_eq!(peer.endpoints, endpoints(expected));
     }
