@@ -223,10 +223,20 @@ class World:
         return False
 
     def recover(self, node: Member, *options: str) -> None:
+        self.run_recover(node, *options)
+        if not self.comes_back(node):
+            # Only the other members know that a readable database is old. They tell a starting node.
+            asks_again = (
+                "rolled back" in node.last_words() and "`keystead recover`" in node.last_words()
+            )
+            assert asks_again, self.describe("the recovered node does not serve")
+            self.run_recover(node, *options)
+            assert self.comes_back(node), self.describe("the second recovery has not helped")
+
+    def run_recover(self, node: Member, *options: str) -> None:
         done = recover_as_proposed(node, *options)
         self.diary.append(f"recovers {node.name}: {done.stdout}{done.stderr}")
         assert done.returncode == 0, self.describe("the recovery has failed")
-        assert self.comes_back(node), self.describe("the recovered node does not serve")
         self.counts["recoveries"] += 1
 
     def attend_to_silent_members(self) -> None:

@@ -10,6 +10,8 @@ import ssl
 import threading
 
 import pytest
+from cluster.machine_clock import needs_libfaketime
+from cluster.renewing_site import prepared
 from monitoring import damages
 from monitoring.doubting import (
     World,
@@ -19,9 +21,10 @@ from monitoring.doubting import (
     recover_as_proposed,
 )
 from monitoring.test_health import load
-from support import health
+from support import health, ports
 from support.cluster import running
 from support.node import Server, eventually, serving
+from support.releases import SIXTH
 
 
 @pytest.fixture(scope="module")
@@ -110,6 +113,39 @@ def test_the_member_with_another_join_secret_is_named(members):
     health.see_end(node, "JoinSecretDiffers", asked=asked)
 
 
+def test_a_member_that_still_admits_an_earlier_join_secret_is_named(members):
+    *restarted, last = members.nodes
+    for node in members.nodes:
+        (node.folder / "join.secret").write_text("n" * 64)
+    for node in restarted:
+        node.restart()
+    [finding] = [
+        finding
+        for finding in checked_health(last)["Findings"]
+        if finding["Condition"] == "JoinSecretDiffers" and finding["Severity"] == "Warning"
+    ]
+    last.restart()
+    assert finding["Member"] == last.name
+    health.see_none(last)
+
+
+@pytest.mark.parametrize("mistake", ["name", "port", "audit"])
+def test_an_edit_that_only_a_start_would_show_is_found(members, mistake):
+    asked, node, other = members.nodes
+    port = node.ports["peers"]
+    node.own["cluster"]["advertise"] = node.peers
+    node.configure()
+    old, new = {
+        "name": (f'name = "{node.name}"', f'name = "{other.name}"'),
+        "port": (f'peers = "127.0.0.1:{port}"', f'peers = "127.0.0.1:{ports.take(1)[0]}"'),
+        "audit": ('/audit.json"', '"'),
+    }[mistake]
+    node.configuration.write_text(node.configuration.read_text().replace(old, new))
+    found = health.findings(asked, "WouldNotStart")
+    node.configure()
+    assert [mistake in finding["Cause"] for finding in found] == [True]
+
+
 def test_two_damaged_databases_are_saved_and_heal(members):
     asked, deleted, flipped = members.nodes
     world = World(members, random.Random(0))
@@ -150,6 +186,36 @@ def test_the_only_node_finds_its_damage_within_a_day_and_its_memory_brings_the_k
         assert done.returncode == 0, done.stdout + done.stderr
         clock.unlink()
         assert node.start().client().decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
+
+
+def test_the_only_node_can_be_saved_after_its_data_directory_was_deleted():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        kms = node.client()
+        key = kms.create_key()["KeyMetadata"]["KeyId"]
+        shutil.rmtree(node.data)
+        [situation] = health.diagnosis(node)["Situations"]
+        assert situation["Next"].startswith("Do not stop the node")
+
+        node.data.mkdir(mode=0o700)
+        eventually((node.data / "admin.sock").exists, 60, node.last_words)
+        [finding] = health.findings(node, "DatabaseDamaged")
+        health.follow(node, finding, lambda _, words: command(node, *words[2:]).check_returncode())
+        node.stop()
+        done = recover_as_proposed(node, "--from", *node.folder.glob("saved-*.backup"))
+        assert done.returncode == 0, done.stdout + done.stderr
+        assert node.start().client().describe_key(KeyId=key)["KeyMetadata"]["Enabled"]
+
+
+@pytest.mark.slow
+def test_no_restart_is_advised_while_the_other_voters_are_no_majority():
+    with running({"cluster": {"heal": True}}) as cluster:
+        damaged, down = cluster.followers
+        down.kill()
+        shutil.rmtree(damaged.data / "db")
+        [finding] = health.findings(damaged, "DatabaseDamaged")
+        cluster.kill()
+    assert "Keep the node running" in finding["Next"]
 
 
 def test_a_rolling_restart_under_checks_raises_nothing_critical(members):
@@ -230,3 +296,23 @@ def test_a_monitor_does_not_wait_long_for_a_node_that_hangs():
         node.resume()
     assert done.returncode == 2
     assert "9 seconds have passed" in json.loads(done.stdout)["NotAsked"][0]["Reason"]
+
+
+@needs_libfaketime
+@pytest.mark.release
+def test_a_secret_that_a_script_removes_after_each_start_changes_no_exit_status_at_an_upgrade():
+    with prepared(first_program=SIXTH.program(), members_program=SIXTH.program()) as site:
+        [node] = site.nodes
+        key = node.folder / "tls.key"
+        supply = damages.restorer(key)
+        for program in (node.program, None, None):
+            node.stop()
+            supply()
+            node.program = program
+            node.start()
+            key.unlink()
+            health.see_none(node)
+        assert health.see(node, "WouldNotStart")["Severity"] == "Advice"
+        supply()
+        site.operators_file.unlink()
+        assert node.run("health").returncode == 2

@@ -54,8 +54,9 @@ pub(super) async fn serve(
     let region_port = listeners.other_regions.as_ref().map(|port| port.address().port());
     let machine = cluster::OwnMachine { settings: ports.shared_settings, region_port };
     region.own_machine.get_or_init(|| machine.clone());
-    ports.readiness.mark_started(regions.to_vec());
+    // The check notes the files of this start, before a script that waits for readiness changes them.
     let restart_check = Box::new(NodeRestartCheck::new(process, region.server.clone()));
+    ports.readiness.mark_started(regions.to_vec());
     jobs.push(keystead_server::health::watch_restart(&ports.readiness, restart_check));
     keystead_server::answer_health_questions(&ports.readiness);
     tracing::info!(

@@ -60,7 +60,8 @@ impl CertificateCheck {
                 self.has_external_ca.store(is_external, Ordering::Relaxed);
                 return None;
             }
-            Err(error) => error.to_string(),
+            // The error of a damaged PEM file may quote the key.
+            Err(error) => keystead_redact::redact_text(&error.to_string()),
         };
         let cause = format!("The node could not load its certificate for members: {reason}.");
         let next = if has_external_ca {

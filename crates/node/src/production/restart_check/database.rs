@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::join_all;
 use keystead_config::Config;
 use keystead_health::{Condition, Finding, Place, Severity};
 use keystead_lifecycle::boot::DATABASE_DIR;
@@ -31,14 +32,14 @@ impl DatabaseCheck {
 
     pub(super) async fn check_presence(&self, node: &Node) -> Option<Finding> {
         let error = node.check_files_exist().await.err()?;
-        Some(self.describe(node, &error))
+        Some(self.describe(node, &error).await)
     }
 
     pub(super) async fn verify(&self, node: &Node) -> Option<Finding> {
         if node.verify_files().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
             if let Err(error) = node.verify_files().await {
-                return Some(self.describe(node, &error));
+                return Some(self.describe(node, &error).await);
             }
         }
         node.has_damaged_snapshot().await.unwrap_or_default().then(|| {
@@ -49,28 +50,41 @@ impl DatabaseCheck {
         })
     }
 
-    fn describe(&self, node: &Node, error: &io::Error) -> Finding {
+    async fn describe(&self, node: &Node, error: &io::Error) -> Finding {
         let directory = self.directory.display();
         let cause = format!("The database in {directory} would not open again: {error}.");
-        let recover = "stop it, and run `keystead recover --from` with the saved file";
-        let repair = if self.may_heal && node.members().len() > 1 {
+        let recover = if runs_in_chart() {
+            "recover from the saved file, as docs/recover/helm-runbooks.md says"
+        } else {
+            "let the node's user read the saved file, stop the node, and run `keystead recover \
+             --from` with that file"
+        };
+        let repair = if !self.may_heal || node.members().len() == 1 {
+            format!("Then {recover}.")
+        } else if has_majority_without(node).await {
             format!(
                 "Then, while the other members serve, restart only this node, which heals. If it \
                  does not, {recover}."
             )
         } else {
-            format!("Then {recover}.")
+            format!(
+                "Keep the node running: it heals only if the other voters are a majority, so start \
+                 those that are down. If there are none, {recover}."
+            )
         };
         self.finding(node, &cause, &repair)
     }
 
     fn finding(&self, node: &Node, cause: &str, repair: &str) -> Finding {
-        let next = format!(
+        let mut next = format!(
             "First save the running node's state to another disk, because its memory may be the \
              last good copy. Do so on every member with this condition, before you stop any. If \
              all members have it, stop the clients that make changes, and save again, because a \
              file lacks all later changes. Check the disk and the permissions. {repair}"
         );
+        if self.directory.parent().is_some_and(|data_dir| !data_dir.exists()) {
+            next.push_str(" The command works once the node's user has a data directory again.");
+        }
         let finding = Finding::new(Condition::DatabaseDamaged, cause, next);
         let file = format!("saved-{}-{}.backup", node.id(), clock::now().0);
         if runs_in_chart() {
@@ -82,4 +96,13 @@ impl DatabaseCheck {
         let save = privileged(&format!("keystead backup create --local {file}"));
         finding.with_command(Place::Member, save)
     }
+}
+
+/// Whether the other voters that answer are a majority of all voters.
+async fn has_majority_without(node: &Node) -> bool {
+    let mut voters = node.members();
+    voters.retain(|member| member.is_voter);
+    let others = voters.iter().filter(|voter| voter.id != node.id());
+    let answers = join_all(others.map(|voter| node.is_reachable(voter.id))).await;
+    2 * answers.into_iter().filter(|answers| *answers).count() > voters.len()
 }

@@ -50,8 +50,18 @@ impl JoinSecretCheck {
         };
         *self.last.lock() = Some(comparison.clone());
         let severity = if has_changed { Severity::Warning } else { Severity::Advice };
-        comparison.is_outvoted().then(|| comparison.describe().with_severity(severity))
+        if comparison.is_outvoted() {
+            return Some(comparison.describe().with_severity(severity));
+        }
+        (has_changed && self.at_start.is_some()).then(describe_earlier_secret)
     }
+}
+
+fn describe_earlier_secret() -> Finding {
+    let cause =
+        "The file has a new join secret, but this node still admits nodes with the earlier one.";
+    let next = "Restart this node. Restart only one member at a time.";
+    Finding::new(Condition::JoinSecretDiffers, cause, next)
 }
 
 impl Comparison {

@@ -6,6 +6,7 @@ mod database;
 mod join_secret;
 mod next_config;
 mod seals;
+mod supplied_files;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use self::certificates::CertificateCheck;
 use self::database::DatabaseCheck;
 use self::join_secret::JoinSecretCheck;
 use self::next_config::NextStart;
+use self::supplied_files::SuppliedFiles;
 use super::process::Process;
 use crate::config_files::{check_optional_files, is_stream};
 
@@ -40,14 +42,17 @@ pub(super) struct NodeRestartCheck {
     certificates: CertificateCheck,
     database: DatabaseCheck,
     join_secret: JoinSecretCheck,
+    supplied_files: Arc<SuppliedFiles>,
 }
 
 impl NodeRestartCheck {
     pub(super) fn new(process: &Process<'_>, server: Arc<RegionServer>) -> Self {
         let Process { config, config_file, .. } = *process;
+        let config_file = (!is_stream(config_file)).then(|| config_file.to_owned());
         Self {
             running: Arc::new(config.clone()),
-            config_file: (!is_stream(config_file)).then(|| config_file.to_owned()),
+            supplied_files: Arc::new(SuppliedFiles::read(config_file.as_deref(), config)),
+            config_file,
             had_optional_files: check_optional_files(config).is_ok(),
             certificates: CertificateCheck::new(&server, config),
             server,
@@ -79,6 +84,8 @@ impl NodeRestartCheck {
         if found.is_empty() && self.had_optional_files {
             found.extend(find_damaged_optional_file(config.clone()).await);
         }
+        let doubtful = next_config::find_doubtful_edit(config, &self.running, self.server.node());
+        found.extend(doubtful.as_deref().map(describe_doubtful_edit));
         found.extend(self.certificates.find_damage(config).await);
         found.extend(self.certificates.check_member_files(&self.server, config).await);
         found.extend(self.join_secret.compare(self.server.node(), next).await);
@@ -88,6 +95,13 @@ impl NodeRestartCheck {
     /// This process sees an edited configuration, but not a new unit or pod that comes with it.
     async fn describe_failure(&self, error: &anyhow::Error) -> Finding {
         let mut finding = Finding::of(Condition::WouldNotStart).with_reason(&redacted(error));
+        let supplied_files = self.supplied_files.clone();
+        if spawn_blocking(move || supplied_files.are_all_that_is_missing()).await.unwrap_or(false) {
+            finding.next = "A script seems to supply this file for each start. Leave the file in \
+                            place, because health cannot check the next start without it."
+                .to_owned();
+            return finding.with_severity(Severity::Advice);
+        }
         let file = self.config_file.clone();
         let loaded = spawn_blocking(move || file.as_deref().map(Config::load)).await;
         let may_need_new_process = match loaded {
@@ -115,6 +129,13 @@ async fn find_damaged_optional_file(config: Config) -> Option<Finding> {
     let finding =
         Finding::new(Condition::WouldNotStart, cause, Condition::WouldNotStart.next_step());
     Some(finding.with_reason(&redacted(&error)).with_severity(Severity::Warning))
+}
+
+fn describe_doubtful_edit(reason: &str) -> Finding {
+    let cause = "After a restart, the other members might not find this node.";
+    let next = "Correct the setting. If it is right, restart only this node.";
+    let finding = Finding::new(Condition::WouldNotStart, cause, next).with_reason(reason);
+    finding.with_subject("membership").with_severity(Severity::Warning)
 }
 
 fn redacted(error: &anyhow::Error) -> String {

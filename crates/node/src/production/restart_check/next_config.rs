@@ -1,13 +1,18 @@
 //! Reads the configuration that the next start would find, and checks that it fits this node.
 
+use std::fs;
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
+use keystead_admin::AdminSocket;
+use keystead_audit_store::{LogName, PLAN_FILE};
 use keystead_config::Config;
 use keystead_lifecycle::boot::SNAPSHOTS_DIR;
+use keystead_raft::Node;
 use keystead_raft::peer::join::JoinSecret;
 use rustix::fs::{Access, access};
+use rustix::io::Errno;
 
 use crate::audit::has_trail;
 use crate::config_files::{check_named_files, is_stream};
@@ -78,6 +83,21 @@ pub(super) fn names_other_files(next: &Config, running: &Config) -> bool {
         || next.cluster.join_secret_file != running.cluster.join_secret_file
 }
 
+/// Describes an edit with which the node would start, but might lose its place among the members.
+pub(super) fn find_doubtful_edit(next: &Config, running: &Config, node: &Node) -> Option<String> {
+    let mut others = node.members();
+    others.retain(|other| other.id != node.id());
+    if next.name != running.name && others.iter().any(|other| other.member.name == next.name) {
+        return Some(format!("name is {}, which another member has", next.name));
+    }
+    let port = next.member_addr?.port();
+    let earlier_port = running.member_addr?.port();
+    let advertised = next.cluster.advertise.as_ref()?;
+    let is_left_behind = port != earlier_port && advertised.ends_with(&format!(":{earlier_port}"));
+    (is_left_behind && !others.is_empty())
+        .then(|| format!("listen.peers has the port {port}, but cluster.advertise is {advertised}"))
+}
+
 fn is_same_directory(one: &Path, other: &Path) -> bool {
     one == other || matches!((one.canonicalize(), other.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
@@ -114,10 +134,16 @@ fn overlap(one: &SocketAddr, other: &SocketAddr) -> bool {
     shares_ip && one.port() == other.port() && one.port() != 0
 }
 
+/// The first start creates this file, and no later one changes it.
+pub(super) fn lock_file(config: &Config) -> PathBuf {
+    config.data_dir.join(AdminSocket::FILE_NAME).with_extension("lock")
+}
+
 fn check_directories(config: &Config) -> Result<()> {
     for directory in [&config.data_dir, &config.data_dir.join(SNAPSHOTS_DIR)] {
         check_writable(directory)?;
     }
+    check_access(&lock_file(config), Access::WRITE_OK)?;
     // A start takes the directory that has a trail, or else the first that it can create.
     let mut of_audit = config.audit.directories(&config.data_dir);
     if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
@@ -125,6 +151,12 @@ fn check_directories(config: &Config) -> Result<()> {
     }
     let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
     checked.transpose().context("open the audit trail")?;
+    if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
+        check_trail_files(with_trail)?;
+    }
+    if let Some(directory) = config.audit.plain_file.as_deref().filter(|path| path.is_dir()) {
+        bail!("audit.path must name a file, but {} is a directory", directory.display());
+    }
     if let Some(file) = config.audit.regular_file() {
         let opened = match std::path::absolute(file)?.parent() {
             Some(folder) if !file.exists() => check_writable(folder),
@@ -133,6 +165,27 @@ fn check_directories(config: &Config) -> Result<()> {
         opened.with_context(|| format!("open the audit file {}", file.display()))?;
     }
     Ok(())
+}
+
+/// A command that ran as root may have left files that the node cannot open. A start reads the
+/// end of each log, and the plan of an import.
+fn check_trail_files(trail: &Path) -> Result<()> {
+    let paths_in = |folder: &Path| {
+        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+    };
+    let mut opened = vec![trail.join(PLAN_FILE)];
+    for log in [LogName::Requests, LogName::Changes] {
+        opened.extend(paths_in(&trail.join(log.as_str())).max());
+    }
+    opened.iter().try_for_each(|file| check_access(file, Access::READ_OK))
+}
+
+/// A missing file passes.
+fn check_access(file: &Path, wanted: Access) -> Result<()> {
+    match access(file, wanted) {
+        Ok(()) | Err(Errno::NOENT) => Ok(()),
+        Err(error) => Err(error).with_context(|| format!("open {}", file.display())),
+    }
 }
 
 /// Checks that this process could create a directory, and files in it.
