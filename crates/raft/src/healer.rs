@@ -67,6 +67,11 @@ impl Healer {
         }
     }
 
+    /// The silence of a member that has shown a sign of life begins again.
+    pub(crate) fn forget_silence_of(&self, id: NodeId) {
+        self.lock().silences.remove(&id);
+    }
+
     pub(crate) fn silence_of(&self, id: NodeId) -> Duration {
         self.lock().silences.get(&id).copied().unwrap_or_default()
     }

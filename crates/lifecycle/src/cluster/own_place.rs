@@ -124,15 +124,16 @@ impl OwnPlace {
         let may_have_moved = self.former_ids.load().has_moved();
         let asked = self.former_members(node).into_iter().map(|former| async move {
             let address = &former.member.address;
-            // With healing off, the node does not wait for `cluster.heal_after`.
-            let is_silent = node.counts_as_dead(former.id) || !node.is_healing_enabled();
-            let is_sealed = may_have_moved && is_silent && is_sealed_at(address, former.id).await;
+            if may_have_moved && is_sealed_at(address, former.id).await {
+                node.note_sealed(former.id);
+            }
             Predecessor {
                 id: former.id,
                 is_voter: former.is_voter,
                 answers: node.is_reachable(former.id).await,
                 has_same_address: own_address == Some(address),
-                is_dead: is_silent && !is_sealed,
+                // With healing off, the node does not wait for `cluster.heal_after`.
+                is_dead: node.counts_as_dead(former.id) || !node.is_healing_enabled(),
             }
         });
         let predecessors = join_all(asked).await;

@@ -59,6 +59,9 @@ impl Node {
             let barrier = self.strict_barrier(core.clock.monotonic() + BARRIER_TIMEOUT);
             let (view, is_reachable, address_holder) =
                 future::join3(barrier, self.is_reachable(incumbent), locating).await;
+            if address_holder == AddressHolder::SealedMember {
+                self.note_sealed(claim.node);
+            }
             let member = core.id_and_name(claim.node);
             let confirmed = judge_claim(ClaimFacts {
                 is_same_timeline: claim.cluster_identity == core.cluster_identity,
@@ -68,8 +71,7 @@ impl Node {
                 is_member: member.1 == claim.name && core.is_committed_member(claim.node).await,
                 is_member_running: is_reachable || incumbent == core.node_id,
                 is_at_recorded_address: address_holder == AddressHolder::Claimant,
-                is_id_dead: core.healer.counts_as_dead(claim.node)
-                    && address_holder != AddressHolder::SealedMember,
+                is_id_dead: core.healer.counts_as_dead(claim.node),
                 last_entry: core.look_up_last_entry(claim).await,
             })?;
             let has_moved = confirmed == Confirmed::Elsewhere;

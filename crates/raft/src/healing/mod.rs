@@ -36,6 +36,11 @@ impl Node {
     pub fn counts_as_dead(&self, id: NodeId) -> bool {
         self.core.healer.counts_as_dead(id)
     }
+
+    /// Notes that a member says that it is sealed, so that it does not count as dead while it starts.
+    pub fn note_sealed(&self, id: NodeId) {
+        self.core.healer.forget_silence_of(id);
+    }
 }
 
 impl Core {

@@ -160,7 +160,9 @@ fn silent_members(facts: &Facts<'_>) -> Vec<Finding> {
             continue;
         } else {
             let is_namesake = |status: &&MemberStatus| {
-                status.member.name == other.member.name && !silent.contains_key(&status.id)
+                !status.is_voter
+                    && status.member.name == other.member.name
+                    && !silent.contains_key(&status.id)
             };
             match facts.status.members.iter().find(is_namesake) {
                 Some(namesake) => left_beside_namesake(other, namesake),
