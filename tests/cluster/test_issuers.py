@@ -152,7 +152,7 @@ def test_an_installed_chain_that_has_lost_its_issuer_is_reported_and_not_served(
         file = node.folder / "tls.crt"
         chain = file.read_text()
         file.write_text(chain[: chain.rindex("-----BEGIN")])
-        assert "lacks the issuer" in health.see(node, "WouldNotStart")["Cause"]
+        assert "lacks its issuer" in health.see(node, "WouldNotStart")["Cause"]
         site.wait(lambda: "cannot load the new TLS certificate" in node.output())
         assert site.is_trusted(node)
         file.write_text(chain)

@@ -19,13 +19,17 @@ const MAX_DAMAGED_BYTES: usize = 16;
 pub struct KnownCertificates(BTreeMap<PathBuf, Vec<CertificateDer<'static>>>);
 
 impl KnownCertificates {
-    /// Reads a PEM file, and returns whether it has a damaged copy of a certificate that it had
-    /// before. Otherwise remembers its certificates. The loader of the file reports all other faults.
+    /// Reads a PEM file, and returns whether it has a broken chain of a kit, or a damaged copy of a
+    /// certificate that it had before. Otherwise remembers its certificates. The loader of the file
+    /// reports all other faults.
     pub fn finds_damage_in(&mut self, file: &Path) -> bool {
         let Ok(text) = read_pem(file) else { return false };
         let Ok(found) = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() else {
             return false;
         };
+        if is_broken_kit_chain(&found) {
+            return true;
+        }
         let known = self.0.entry(file.to_owned()).or_default();
         let mut new = found.iter().filter(|certificate| !known.contains(certificate));
         if new.any(|certificate| known.iter().any(|earlier| is_almost_equal(certificate, earlier)))

@@ -185,6 +185,15 @@ impl CertificateFiles {
         self.installed.lock()
     }
 
+    /// A start accepts a broken chain, because the node is still of use to the other members.
+    fn load_replacement(&self) -> Result<CertifiedKey, TlsError> {
+        let loaded = load_certified_key(&self.cert, &self.key, &self.provider)?;
+        if is_broken_kit_chain(&loaded.cert) {
+            return Err(TlsError::BrokenKitChain { path: self.cert.clone() });
+        }
+        Ok(loaded)
+    }
+
     /// A file that was only written again must not displace its renewal.
     fn install(&self, loaded: CertifiedKey) {
         let (mut installed, new) = (self.installed(), facts_of(&loaded));
@@ -261,7 +270,7 @@ impl Watcher {
             return;
         }
         self.last_metadata = stamp;
-        match load_certified_key(&files.cert, &files.key, &files.provider) {
+        match files.load_replacement() {
             Ok(loaded) => {
                 files.install(loaded);
                 self.failure = None;
@@ -313,13 +322,9 @@ pub fn load_certified_key(
     if chain.is_empty() {
         return Err(TlsError::NoCertificate { path: cert.to_owned() });
     }
-    let ordered = chain::in_order(&chain);
-    if is_broken_kit_chain(&ordered) {
-        return Err(TlsError::BrokenKitChain { path: cert.to_owned() });
-    }
     let private_key = read_private_key(key)?;
     // The key may belong to the first certificate, although that is not the leaf.
-    CertifiedKey::from_der(ordered, private_key.clone_key(), provider)
+    CertifiedKey::from_der(chain::in_order(&chain), private_key.clone_key(), provider)
         .or_else(|_| CertifiedKey::from_der(chain, private_key, provider))
         .map_err(|cause| TlsError::KeyMismatch {
             cert: cert.to_owned(),

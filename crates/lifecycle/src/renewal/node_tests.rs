@@ -240,6 +240,25 @@ async fn a_chain_to_which_an_operator_has_appended_the_root_is_renewed() {
 }
 
 #[tokio::test]
+async fn a_damaged_chain_in_the_state_does_not_displace_the_repaired_file() {
+    let mut machine = Machine::new().await;
+    machine.hand_over(LOCAL_ISSUER_MARK, &machine.issuer);
+    let genuine = machine.installed.clone();
+    let mut damaged = genuine.clone();
+    let mut der = genuine[1].der.to_vec();
+    *der.last_mut().unwrap() ^= 1;
+    damaged[1] = CertificateFacts::parse(&der).unwrap();
+    let now = machine.calendar.day(1);
+    for installed in [damaged, genuine] {
+        machine.installed = installed;
+        let (mut node, _) = machine.start();
+        node.is_on = false;
+        node.check(&machine.region, now).await.unwrap();
+        assert_eq!(node.present(now), machine.installed);
+    }
+}
+
+#[tokio::test]
 async fn a_running_node_repairs_the_renewed_file() {
     let machine = Machine::new().await;
     machine.hand_over(LOCAL_ISSUER_MARK, &machine.issuer);

@@ -280,6 +280,7 @@ impl NodeRenewal {
         let chain = Vec::from_iter(chain);
         if chain != installed
             && check_fit(&chain, installed).is_ok()
+            && check_issuer(&chain, installed).is_ok()
             && check_signature(&chain).is_ok()
         {
             self.renewed.store(chain.into());

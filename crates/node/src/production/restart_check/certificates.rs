@@ -92,7 +92,9 @@ fn damaged_files(known: &mut KnownCertificates, mut files: Vec<PathBuf>) -> Vec<
 
 fn describe(file: PathBuf) -> Finding {
     let file = file.display().to_string();
-    let cause = format!("A few bytes of a certificate in {file} have changed, so TLS would fail.");
+    let cause = format!(
+        "A certificate in {file} has changed in a few bytes, or lacks its issuer, so TLS may fail."
+    );
     let next = "Put the file back from a copy, or issue the certificate again. If the change was \
                 such a repair, restart the node.";
     Finding::new(Condition::WouldNotStart, cause, next).with_subject(file)
