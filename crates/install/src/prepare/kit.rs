@@ -119,7 +119,7 @@ impl Contents for Kit {
     }
 
     fn needs_release_0_7(&self) -> bool {
-        self.history.mentions_issuer_risks()
+        self.history.mentions_issuer_risks() || self.archives_before_use
     }
 }
 
@@ -235,7 +235,7 @@ impl Kit {
     /// Returns the oldest release that can install the machines' folders. `cluster install` began
     /// with 0.5.0.
     pub fn minimum_release(&self) -> &'static str {
-        if self.needs_release_0_7() {
+        if self.history.mentions_issuer_risks() {
             "0.7.0"
         } else if self.needs_release_0_6() {
             "0.6.0"
