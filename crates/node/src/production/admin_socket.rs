@@ -12,6 +12,7 @@ use keystead_admin::AdminSocket;
 use keystead_audit::AuditTrail;
 use keystead_background::EssentialTask;
 use keystead_server::Readiness;
+use tokio::fs::try_exists;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,11 +24,12 @@ pub(super) async fn open(
     audit: Arc<AuditTrail>,
 ) -> Result<()> {
     std::fs::create_dir_all(data_dir)?;
+    let data_dir = data_dir.to_owned();
     let path = data_dir.join(AdminSocket::FILE_NAME);
     let mut socket = AdminSocket::bind(&path).await?;
     let task = EssentialTask::AdminSocket.spawn(async move {
         loop {
-            let deletion = Box::pin(wait_for_deletion(path.clone()));
+            let deletion = Box::pin(wait_for_deletion(data_dir.clone()));
             socket.serve(readiness.clone(), audit.clone(), deletion).await;
             socket = bind_again(&path).await;
         }
@@ -36,13 +38,15 @@ pub(super) async fn open(
     Ok(())
 }
 
-async fn wait_for_deletion(path: PathBuf) {
-    while tokio::fs::try_exists(&path).await.unwrap_or(true) {
+/// A directory that has only been moved keeps its socket and its lock, until another takes its place.
+async fn wait_for_deletion(data_dir: PathBuf) {
+    let socket = data_dir.join(AdminSocket::FILE_NAME);
+    while try_exists(&socket).await.unwrap_or(true) || !try_exists(&data_dir).await.unwrap_or(false)
+    {
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// This does not create the directory, because an operator may be about to move it back.
 async fn bind_again(path: &Path) -> AdminSocket {
     loop {
         match AdminSocket::bind(path).await {

@@ -13,9 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bytes::Bytes;
 use clap::Args;
-use http::{Request, Response, Uri};
+use http::{Request, Uri};
 use http_body_util::Full;
 use keystead_admin::AdminSocket;
 use keystead_admin_api::client::AdminClient;
@@ -112,7 +111,7 @@ async fn node_report(config: Arc<Config>, file: &Path) -> Value {
     let (situations, files) = tokio::join!(situations, files);
     let mut situations = situations.unwrap_or_else(|_| vec![Condition::Unknown]);
     // The node has lost its data directory, and the socket with it.
-    if situations.contains(&Condition::Empty) && is_ready(config.monitoring_addr).await {
+    if situations.contains(&Condition::Empty) && metrics.as_ref().is_ok_and(has_loaded_state) {
         situations = vec![Condition::DatabaseDamaged];
     }
     let mut survey = json!({});
@@ -167,18 +166,16 @@ async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
     Ok(serde_json::from_slice(&stdout_of(&mut own).await?)?)
 }
 
-async fn is_ready(address: SocketAddr) -> bool {
-    get(address, "/readyz").await.is_ok_and(|response| response.status().is_success())
-}
-
-async fn get(address: SocketAddr, path: &str) -> Result<Response<Bytes>> {
-    let endpoint: Uri = format!("http://{address}").parse()?;
-    Ok(within_timeout(send(&endpoint, Request::get(path).body(Full::default())?)).await??)
+/// Whether these are the metrics of a node that has opened its database.
+fn has_loaded_state(metrics: &Value) -> bool {
+    let mut lines = metrics.as_array().into_iter().flatten().filter_map(Value::as_str);
+    lines.any(|line| line.starts_with("keystead_raft_applied_index"))
 }
 
 /// Fetches a page from the operations port. Returns the lines that are neither empty nor comments.
 async fn fetch_page(address: SocketAddr, path: &str) -> Result<Value> {
-    let page = get(address, path).await?;
+    let endpoint: Uri = format!("http://{address}").parse()?;
+    let page = within_timeout(send(&endpoint, Request::get(path).body(Full::default())?)).await??;
     let text = String::from_utf8_lossy(page.body());
     Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect())
 }
