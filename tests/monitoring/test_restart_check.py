@@ -313,6 +313,8 @@ def test_a_secret_that_a_script_removes_after_each_start_changes_no_exit_status_
             key.unlink()
             health.see_none(node)
         assert health.see(node, "WouldNotStart")["Severity"] == "Advice"
-        supply()
+        node.configuration.write_text(node.configuration.read_text().replace("[tls]", "[tsl]"))
+        assert command(node, "health").returncode == 2
+        node.configure()
         site.operators_file.unlink()
-        assert node.run("health").returncode == 2
+        assert command(node, "health").returncode == 2

@@ -9,6 +9,7 @@ use keystead_lifecycle::boot::NodeSetup;
 use keystead_lifecycle::cluster::{self, MemberJoinHandler};
 use keystead_lifecycle::seals::keep_seals_open;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
+use keystead_raft::peer::join::JoinSecret;
 use keystead_raft::peer::{GrpcTransport, NodeTlsIdentity};
 use keystead_region::region::RegionServer;
 use keystead_server::{ServedRegion, StartStep};
@@ -26,6 +27,8 @@ pub(super) struct Loaded {
     pub seeds: Option<Vec<String>>,
     pub other_regions: Option<RegionListener>,
     pub operators: Option<OperatorPort>,
+    /// The secret with which the node admits other nodes.
+    pub join_secret: Option<JoinSecret>,
 }
 
 pub(super) async fn load(
@@ -36,9 +39,12 @@ pub(super) async fn load(
 ) -> Result<Loaded> {
     let Joined { cluster, network, operators } = joined;
     let seeds = network.listener.as_ref().map(|_| network.config.cluster.seeds.clone());
+    // A join token is single-use, so only a join secret is kept to admit other nodes.
+    let given = network.credential.as_ref().map(|credential| credential.secret.clone());
+    let join_secret = given.filter(|secret| !secret.is_token());
     let loading = async {
         let region = open_region(process, &network, cluster, unsealed).await?;
-        let other_regions = match connect(process, &region, network).await {
+        let other_regions = match connect(process, &region, network, join_secret.clone()).await {
             Ok(listener) => listener,
             Err(error) => {
                 // Close the database, because exiting while it is open may abort the process.
@@ -50,7 +56,7 @@ pub(super) async fn load(
         // audit trail. The jobs of the next phase do both.
         region.hold_reads_for_witness();
         process.audit.gate.hold();
-        Ok(Loaded { region, seeds, other_regions, operators })
+        Ok(Loaded { region, seeds, other_regions, operators, join_secret })
     };
     StartStep::Loading.run(&ports.clients, Box::pin(loading)).await
 }
@@ -89,8 +95,9 @@ async fn connect(
     process: &Process<'_>,
     region: &ServedRegion,
     network: Network,
+    join_secret: Option<JoinSecret>,
 ) -> Result<Option<RegionListener>> {
-    let Network { config, transport, listener, credential } = network;
+    let Network { config, transport, listener, .. } = network;
     let server = &region.server;
     if listener.is_none() && config.region_addr.is_none() {
         // A single node has no member certificate, so a CA rotation need not wait for it.
@@ -109,10 +116,8 @@ async fn connect(
     if let Some(listener) = listener {
         let joining = MemberJoinHandler::new(server.clone(), config.name, process.audit.clone())
             .with_unsealing(config.cluster.may_unseal_members);
-        // A join token is single-use, so only a join secret is kept to admit other nodes.
-        let secret = credential.map(|given| given.secret).filter(|secret| !secret.is_token());
         let inbox = server.node().peer_request_handler();
-        let serving = listener.serve(identity, inbox, (secret, Arc::new(joining)));
+        let serving = listener.serve(identity, inbox, (join_secret, Arc::new(joining)));
         EssentialTask::MemberListener.spawn(serving).detach();
     }
     Ok(other_regions)

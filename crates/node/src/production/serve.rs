@@ -41,7 +41,7 @@ pub(super) async fn serve(
     signals: ShutdownSignals,
 ) -> Result<()> {
     let config = process.config;
-    let Loaded { region, seeds, other_regions, operators } = loaded;
+    let Loaded { region, seeds, other_regions, operators, join_secret } = loaded;
     let regions = [region.clone()];
     // The jobs run until this function returns, because the shutdown waits for some of them.
     let mut jobs = ports.renewals.spawn(&region);
@@ -55,7 +55,8 @@ pub(super) async fn serve(
     let machine = cluster::OwnMachine { settings: ports.shared_settings, region_port };
     region.own_machine.get_or_init(|| machine.clone());
     // The check notes the files of this start, before a script that waits for readiness changes them.
-    let restart_check = Box::new(NodeRestartCheck::new(process, region.server.clone()));
+    let restart_check =
+        Box::new(NodeRestartCheck::new(process, region.server.clone(), join_secret));
     ports.readiness.mark_started(regions.to_vec());
     jobs.push(keystead_server::health::watch_restart(&ports.readiness, restart_check));
     keystead_server::answer_health_questions(&ports.readiness);

@@ -6,13 +6,12 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use keystead_config::Config;
 use keystead_health::{Condition, Finding, Severity};
 use keystead_raft::Node;
 use keystead_raft::peer::join::{JoinRequestError, JoinSecret, greet};
 use parking_lot::Mutex;
 
-use super::next_config::{NextStart, read_join_secret};
+use super::next_config::NextStart;
 
 /// A member logs each wrong proof, so even a result that may change is kept for this long.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -31,8 +30,8 @@ struct Comparison {
 }
 
 impl JoinSecretCheck {
-    pub(super) fn new(config: &Config) -> Self {
-        Self { at_start: read_join_secret(config).unwrap_or_default(), last: Mutex::new(None) }
+    pub(super) fn new(at_start: Option<JoinSecret>) -> Self {
+        Self { at_start, last: Mutex::new(None) }
     }
 
     pub(super) fn forget_result(&self) {

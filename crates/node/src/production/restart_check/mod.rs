@@ -8,7 +8,7 @@ mod next_config;
 mod seals;
 mod supplied_files;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use keystead_background::spawn_blocking;
 use keystead_config::Config;
 use keystead_health::{Condition, Finding, Severity};
+use keystead_raft::peer::join::JoinSecret;
 use keystead_region::region::RegionServer;
 use keystead_server::health::{RestartCheck, runs_in_chart};
 
@@ -46,7 +47,12 @@ pub(super) struct NodeRestartCheck {
 }
 
 impl NodeRestartCheck {
-    pub(super) fn new(process: &Process<'_>, server: Arc<RegionServer>) -> Self {
+    /// `join_secret` is the one that the start has read.
+    pub(super) fn new(
+        process: &Process<'_>,
+        server: Arc<RegionServer>,
+        join_secret: Option<JoinSecret>,
+    ) -> Self {
         let Process { config, config_file, .. } = *process;
         let config_file = (!is_stream(config_file)).then(|| config_file.to_owned());
         Self {
@@ -57,7 +63,7 @@ impl NodeRestartCheck {
             certificates: CertificateCheck::new(&server, config),
             server,
             database: DatabaseCheck::new(config),
-            join_secret: JoinSecretCheck::new(config),
+            join_secret: JoinSecretCheck::new(join_secret),
         }
     }
 
@@ -65,8 +71,12 @@ impl NodeRestartCheck {
         let running = self.running.clone();
         let file = self.config_file.clone();
         let has_other_members = self.server.node().members().len() > 1;
-        spawn_blocking(move || NextStart::read(file.as_deref(), &running, has_other_members))
-            .await?
+        let supplied_files = self.supplied_files.clone();
+        let reading = spawn_blocking(move || {
+            let removed = supplied_files.find_removed();
+            NextStart::read(file.as_deref(), &running, has_other_members, removed)
+        });
+        reading.await?
     }
 
     async fn read_settled_next_start(&self) -> anyhow::Result<NextStart> {
@@ -84,6 +94,7 @@ impl NodeRestartCheck {
         if found.is_empty() && self.had_optional_files {
             found.extend(find_damaged_optional_file(config.clone()).await);
         }
+        found.extend(next.removed.iter().map(|file| describe_removed_file(file)));
         let doubtful = next_config::find_doubtful_edit(config, &self.running, self.server.node());
         found.extend(doubtful.as_deref().map(describe_doubtful_edit));
         found.extend(self.certificates.find_damage(config).await);
@@ -95,13 +106,6 @@ impl NodeRestartCheck {
     /// This process sees an edited configuration, but not a new unit or pod that comes with it.
     async fn describe_failure(&self, error: &anyhow::Error) -> Finding {
         let mut finding = Finding::of(Condition::WouldNotStart).with_reason(&redacted(error));
-        let supplied_files = self.supplied_files.clone();
-        if spawn_blocking(move || supplied_files.are_all_that_is_missing()).await.unwrap_or(false) {
-            finding.next = "A script seems to supply this file for each start. Leave the file in \
-                            place, because health cannot check the next start without it."
-                .to_owned();
-            return finding.with_severity(Severity::Advice);
-        }
         let file = self.config_file.clone();
         let loaded = spawn_blocking(move || file.as_deref().map(Config::load)).await;
         let may_need_new_process = match loaded {
@@ -129,6 +133,14 @@ async fn find_damaged_optional_file(config: Config) -> Option<Finding> {
     let finding =
         Finding::new(Condition::WouldNotStart, cause, Condition::WouldNotStart.next_step());
     Some(finding.with_reason(&redacted(&error)).with_severity(Severity::Warning))
+}
+
+fn describe_removed_file(file: &Path) -> Finding {
+    let file = file.display().to_string();
+    let cause = format!("A script seems to supply {file} for each start, and to remove it again.");
+    let next = "Leave the file in place, because health cannot check it otherwise.";
+    let finding = Finding::new(Condition::WouldNotStart, cause, next).with_subject(file);
+    finding.with_severity(Severity::Advice)
 }
 
 fn describe_doubtful_edit(reason: &str) -> Finding {

@@ -23,6 +23,8 @@ pub(super) struct NextStart {
     pub config: Config,
     /// `None` if the node has a join token, or nothing.
     pub join_secret: Option<JoinSecret>,
+    /// The files that a script has removed after the start. They are not checked.
+    pub removed: Vec<PathBuf>,
 }
 
 impl NextStart {
@@ -34,7 +36,10 @@ impl NextStart {
         config_file: Option<&Path>,
         running: &Config,
         has_other_members: bool,
+        removed: Vec<PathBuf>,
     ) -> Result<Self> {
+        let is_removed = |path: &Path| removed.iter().any(|file| file == path);
+        let config_file = config_file.filter(|path| !is_removed(path));
         let config = config_file.map_or_else(|| Ok(running.clone()), Config::load)?;
         config.fips.check_build()?;
         ensure!(
@@ -56,15 +61,19 @@ impl NextStart {
         check_addresses(&config, running)?;
         check_directories(&config)?;
         let tls_files = config.tls.iter().flat_map(|(certificate, key)| [certificate, key]);
-        if !tls_files.map(|path| path.as_path()).any(is_stream) {
+        let has_stream = tls_files.map(|path| path.as_path()).any(is_stream);
+        let secret_file = config.cluster.join_secret_file.as_deref();
+        let lacks_secret = secret_file.is_some_and(is_removed);
+        let lacks_other_file = removed.iter().any(|file| Some(file.as_path()) != secret_file);
+        if !lacks_other_file && !has_stream {
             check_named_files(&config)?;
         }
-        let join_secret = read_join_secret(&config)?;
-        Ok(Self { config, join_secret })
+        let join_secret = if lacks_secret { None } else { read_join_secret(&config)? };
+        Ok(Self { config, join_secret, removed })
     }
 }
 
-pub(super) fn read_join_secret(config: &Config) -> Result<Option<JoinSecret>> {
+fn read_join_secret(config: &Config) -> Result<Option<JoinSecret>> {
     let file = config.cluster.join_secret_file.as_deref().filter(|path| !is_stream(path));
     let credential = file.map(read_join_credential).transpose()?;
     Ok(credential.map(|given| given.secret).filter(|secret| !secret.is_token()))

@@ -45,17 +45,22 @@ impl SuppliedFiles {
         Self { named, list_file, listed, candidates, started: Instant::now() }
     }
 
-    /// Whether some of the files cannot be opened, and a script supplies all of those. This blocks.
-    pub(super) fn are_all_that_is_missing(&self) -> bool {
-        let missing = Vec::from_iter(self.named.iter().filter(|file| File::open(file).is_err()));
+    /// Returns the files that cannot be opened, if a script supplies all of those. This blocks.
+    pub(super) fn find_removed(&self) -> Vec<PathBuf> {
+        let mut missing = self.named.clone();
+        missing.retain(|file| File::open(file).is_err());
         let mut listed = self.listed.lock();
-        let is_learning = self.started.elapsed() < LEARNING_TIME;
-        for file in missing.iter().filter(|file| is_learning && self.candidates.contains(file)) {
-            if listed.insert((*file).clone()) {
-                save(&self.list_file, &listed);
-            }
+        let earlier = listed.clone();
+        if self.started.elapsed() < LEARNING_TIME {
+            listed.extend(missing.iter().filter(|file| self.candidates.contains(file)).cloned());
+        } else {
+            // The script leaves the other files in place by now.
+            listed.retain(|file| missing.contains(file));
         }
-        !missing.is_empty() && missing.iter().all(|file| listed.contains(*file))
+        if *listed != earlier {
+            save(&self.list_file, &listed);
+        }
+        if missing.iter().all(|file| listed.contains(file)) { missing } else { Vec::new() }
     }
 }
 
@@ -69,6 +74,8 @@ fn named_files(config_file: Option<&Path>, config: &Config) -> Vec<PathBuf> {
     files.extend(config.cluster.join_secret_file.clone());
     files.extend(config_file.map(Path::to_owned));
     files.retain(|file| !is_stream(file));
+    files.sort();
+    files.dedup();
     files
 }
 
