@@ -257,7 +257,7 @@ class World:
         self.diary.append("starts all")
         try:
             self.cluster.start()
-        except AssertionError as failure:
+        except (AssertionError, RuntimeError) as failure:
             raise AssertionError(self.describe("health was OK, but the start fails")) from failure
 
     def judge(self) -> None:
