@@ -166,6 +166,30 @@ def test_two_damaged_databases_are_saved_and_heal(members):
     world.judge()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("heals", [True, False])
+def test_damage_among_purged_log_entries_is_found_and_repaired(tmp_path, heals):
+    with members_with_own_files(tmp_path, heals=heals) as cluster:
+        world = World(cluster, random.Random(0))
+        node = cluster.followers[0]
+        earlier = set(node.data.glob("db/*.sst"))
+        for _ in range(8):
+            world.encrypt_with_new_key()
+        # A start moves the write-ahead log into tables, and the first one has the log's entries.
+        node.restart()
+        table = min(set(node.data.glob("db/*.sst")) - earlier)
+        for _ in range(60):
+            world.encrypt_with_new_key()
+        with table.open("r+b") as file:
+            file.seek(table.stat().st_size // 2)
+            file.write(b"damage")
+        world.damages = [damages.Damage(node, "database", "by hand")]
+        assert world.follow_health_until_ok()
+        assert world.counts["restarts that healed" if heals else "recoveries"] == 1
+        world.restart_all()
+        world.judge()
+
+
 def test_the_only_node_finds_its_damage_within_a_day_and_its_memory_brings_the_keys_back(tmp_path):
     clock = tmp_path / "clock"
     with serving(tmp_path, environment={"KEYSTEAD_TEST_CLOCK": str(clock)}) as node:

@@ -130,7 +130,7 @@ impl Survey {
                 let is_only_source =
                     history.sources.iter().filter(|one| one.reaches(view)).count() == 1;
                 (node.doubts.has_lost_data && source.reaches(view) && is_only_source)
-                    .then(|| format!("{source} has lost the end of its log"))
+                    .then(|| format!("{source} has lost the end of its log, or has damaged files"))
             }
         }
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use keystead_background::spawn_blocking;
 use keystead_config::Config;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::cluster::{FormerIds, IdEnd, read_member_claim};
@@ -14,7 +15,7 @@ use keystead_raft::peer::join::{JoinRequestError, JoinSecret};
 use keystead_raft::peer::{
     ClaimAnswer, ClaimantId, HealingObstacle, ask_for_confirmation, resolve_addresses,
 };
-use keystead_raft::{Confirmed, NodeMetadataError, NotConfirmed, OpenError};
+use keystead_raft::{Confirmed, NodeMetadataError, NotConfirmed, OpenError, RocksStore};
 use keystead_region::error::RegionError;
 use keystead_server::Readiness;
 use keystead_types::NodeId;
@@ -37,10 +38,8 @@ impl<'a> DamagedDatabase<'a> {
     /// Returns `None` unless damage has ended the start of a node that may heal, and could join again.
     pub(super) fn behind(error: &anyhow::Error, config: &'a Config) -> Option<Self> {
         let cluster = &config.cluster;
-        let mut seeds = all_seeds(config);
-        seeds.retain(|seed| Some(seed) != cluster.advertise.as_ref());
-        let has_others = config.member_addr.is_some() && !seeds.is_empty();
-        if !(cluster.heals && has_others && is_damage(error.downcast_ref::<RegionError>()?)) {
+        let seeds = seeds_for_healing(config);
+        if seeds.is_empty() || !is_damage(error.downcast_ref::<RegionError>()?) {
             return None;
         }
         // A database that is damaged in part may still say that it has forked or was rolled back.
@@ -124,6 +123,30 @@ impl<'a> DamagedDatabase<'a> {
             refusals.push(format!("{seed}: {why}"));
         }
         Err((gravest, format!("no member has confirmed it ({})", refusals.join("; "))))
+    }
+}
+
+/// Returns the addresses of the other members, or none if this node does not heal.
+fn seeds_for_healing(config: &Config) -> Vec<String> {
+    if !config.cluster.heals || config.member_addr.is_none() {
+        return Vec::new();
+    }
+    let mut seeds = all_seeds(config);
+    seeds.retain(|seed| Some(seed) != config.cluster.advertise.as_ref());
+    seeds
+}
+
+/// Lets a node that heals find the damage that only a compaction would meet, and that would then stop
+/// it after each start. Any other node is of more use while it runs.
+pub(super) async fn verify_tables_if_healing(config: &Config) -> Result<()> {
+    let database = config.data_dir.join(DATABASE_DIR);
+    if seeds_for_healing(config).is_empty() {
+        return Ok(());
+    }
+    match spawn_blocking(move || RocksStore::verify_tables(&database)).await? {
+        Err(damage @ OpenError::Damaged { .. }) => Err(RegionError::from(damage).into()),
+        // Opening the database reports all other faults.
+        _ => Ok(()),
     }
 }
 

@@ -15,6 +15,7 @@ use keystead_region::region::RegionServer;
 use keystead_server::{ServedRegion, StartStep};
 
 use super::bind::Ports;
+use super::damaged_database::verify_tables_if_healing;
 use super::join::{Cluster, Joined, Network};
 use super::operator_port::OperatorPort;
 use super::process::Process;
@@ -43,6 +44,9 @@ pub(super) async fn load(
     let given = network.credential.as_ref().map(|credential| credential.secret.clone());
     let join_secret = given.filter(|secret| !secret.is_token());
     let loading = async {
+        if join_secret.is_some() && matches!(cluster, Cluster::Existing) {
+            verify_tables_if_healing(process.config).await?;
+        }
         let region = open_region(process, &network, cluster, unsealed).await?;
         let other_regions = match connect(process, &region, network, join_secret.clone()).await {
             Ok(listener) => listener,

@@ -64,7 +64,8 @@ pub struct Doubts {
     pub verdict: Option<DiskVerdict>,
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
-    /// Whether the log lacks entries that the node has noted as acknowledged.
+    /// Whether the log lacks entries that the node has noted as acknowledged. A recovery also sets this
+    /// for other damage that leaves the state readable.
     pub has_lost_data: bool,
 }
 

@@ -96,6 +96,20 @@ impl RocksStore {
         Self::new(path, db, watermark).map_err(|error| failed(error.to_string()))
     }
 
+    /// Compares all tables of a closed store with their checksums, also the rows that no read returns.
+    pub fn verify_tables(path: &Path) -> Result<(), OpenError> {
+        let store = Self::open_read_only(path)?;
+        let read = store.with_db(|db| verification::read_all_rows(db, &store.is_closing));
+        read.map_err(|error| {
+            let path = path.to_owned();
+            let reason = error.to_string();
+            match error.kind() {
+                io::ErrorKind::InvalidData => OpenError::Damaged { path, reason },
+                _ => OpenError::Io { path, reason },
+            }
+        })
+    }
+
     /// Copies all rows into memory.
     pub fn to_memory(&self) -> io::Result<MemStore> {
         let copy = MemStore::new();

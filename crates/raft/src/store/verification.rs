@@ -93,6 +93,9 @@ pub(super) fn read_all_rows(database: &DB, is_closing: &AtomicBool) -> io::Resul
     for column in Column::ALL {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
+        // A reader would skip the blocks of a deleted range, but a compaction fails on their damage.
+        #[expect(deprecated, reason = "the Rust binding lacks RocksDB's VerifyChecksum")]
+        options.set_ignore_range_deletions(true);
         let mut rows = database.raw_iterator_cf_opt(cf_handle(database, column)?, options);
         rows.seek_to_first();
         while rows.valid() && !is_closing.load(Ordering::Relaxed) {
@@ -105,4 +108,45 @@ pub(super) fn read_all_rows(database: &DB, is_closing: &AtomicBool) -> io::Resul
 
 fn damage(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+    use crate::traits::{Batch, Store};
+    use crate::{OpenError, RocksStore};
+
+    /// Opening the store again moves the batch from the write-ahead log into a table.
+    fn write_table(directory: &Path, batch: Batch) -> RocksStore {
+        let store = RocksStore::open(directory).unwrap();
+        store.write(batch).unwrap();
+        store.close().unwrap();
+        RocksStore::open(directory).unwrap()
+    }
+
+    #[test]
+    fn damage_among_the_rows_of_a_deleted_range_is_found() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut rng = fastrand::Rng::with_seed(0);
+        let mut rows = Batch::default();
+        for index in 0..200_u8 {
+            let value = Vec::from_iter((0..500).map(|_| rng.u8(..)));
+            rows.put(Column::RaftMeta, [index], value);
+        }
+        write_table(folder.path(), rows).close().unwrap();
+        let files = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path());
+        let table = files.filter(|path| path.extension().is_some_and(|kind| kind == "sst")).min();
+        let table = File::options().write(true).open(table.unwrap()).unwrap();
+
+        let mut deletion = Batch::default();
+        deletion.delete_range(Column::RaftMeta, [0], [190]);
+        let store = write_table(folder.path(), deletion);
+        store.verify_files().unwrap();
+        table.write_all_at(b"damage", 50_000).unwrap();
+        store.verify_files().unwrap_err();
+        store.close().unwrap();
+        assert!(matches!(RocksStore::verify_tables(folder.path()), Err(OpenError::Damaged { .. })));
+    }
 }

@@ -16,7 +16,7 @@ use keystead_lifecycle::recovery::{
     RecoveryError, StoppedNode, inspect, is_unfinished_recovery, leftover_data,
 };
 use keystead_raft::offline::Doubts;
-use keystead_raft::{NodeMetadata, OpenError};
+use keystead_raft::{NodeMetadata, OpenError, RocksStore};
 use keystead_recovery::{
     History, LocalDisk, NodeReport, Problem, Source, SourceKind, Survey, Unread,
 };
@@ -77,7 +77,10 @@ pub async fn add_this_node(
             survey.local_disk = LocalDisk::Admitted(node.cluster_id, node.incarnation);
         }
         Ok(Contents::State(id, stopped)) => {
-            let StoppedNode { state, doubts, members } = *stopped;
+            let StoppedNode { state, mut doubts, members } = *stopped;
+            // The state may be whole, although a compaction would stop the node after each start.
+            let verified = RocksStore::verify_tables(&dir.join(DATABASE_DIR));
+            doubts.has_lost_data |= matches!(verified, Err(OpenError::Damaged { .. }));
             let node = NodeReport { id, is_running, serves: false, doubts, members };
             survey.add_node(SourceKind::ThisNode, &location, state, node);
         }
