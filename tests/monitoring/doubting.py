@@ -225,10 +225,9 @@ class World:
     def recover(self, node: Member, *options: str) -> None:
         self.run_recover(node, *options)
         if not self.comes_back(node):
-            # Only the other members know that a readable database is old. They tell a starting node.
-            asks_again = (
-                "rolled back" in node.last_words() and "`keystead recover`" in node.last_words()
-            )
+            # Only a starting node learns from the members that its readable database is old.
+            refusal = node.last_words()
+            asks_again = "rolled back" in refusal and "`keystead recover`" in refusal
             assert asks_again, self.describe("the recovered node does not serve")
             self.run_recover(node, *options)
             assert self.comes_back(node), self.describe("the second recovery has not helped")

@@ -11,13 +11,14 @@ use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_raft::peer::join::{
     Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
-use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller};
+use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller, is_sealed_at};
 use keystead_raft::{AddressHolder, Confirmed, MemberClaim, NotConfirmed};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::FORMER_MEMBERS_VERSION;
 use keystead_state::proto::{self, command};
 use keystead_types::NodeId;
+use tokio::time::timeout;
 
 use super::state_sender::StateSender;
 use super::token;
@@ -26,6 +27,8 @@ use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// This must end well within the timeout of a damaged member's request.
+const SEALED_ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Answers the requests of nodes that want to join or to be unsealed, and of `keystead recover`.
 pub struct MemberJoinHandler {
@@ -97,12 +100,12 @@ impl JoinHandler for MemberJoinHandler {
         // A node of 0.6.0 cannot show where it runs. It heals as before while it can still be a member.
         let may_be_older = self.region.view().cluster_version() < FORMER_MEMBERS_VERSION;
         let node = claim.node;
-        let find_holder_of = move |address| match claimant {
-            Some(claimant) => claimant.find_holder_of(address, node).boxed(),
+        let find_holder = move |address| match claimant {
+            Some(claimant) => find_holder_of(address, claimant, node).boxed(),
             None if may_be_older => future::ready(AddressHolder::Claimant).boxed(),
             None => future::ready(AddressHolder::Other).boxed(),
         };
-        Some(self.region.node().confirm_damaged_member(&claim, find_holder_of).await)
+        Some(self.region.node().confirm_damaged_member(&claim, find_holder).await)
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {
@@ -207,4 +210,14 @@ pub fn issue_admission(
         wrapped_root_keys: view.wrapped_root_keys().to_vec(),
         encrypted_root_key: Vec::new(),
     })
+}
+
+/// Finds out what answers at `address`, which is the recorded one of `member`.
+async fn find_holder_of(address: String, claimant: ClaimantId, member: NodeId) -> AddressHolder {
+    let asking = timeout(SEALED_ANSWER_TIMEOUT, is_sealed_at(&address, member));
+    match future::join(claimant.answers_at(&address), asking).await {
+        (true, _) => AddressHolder::Claimant,
+        (false, Ok(true)) => AddressHolder::SealedMember,
+        (false, _) => AddressHolder::Other,
+    }
 }

@@ -8,13 +8,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_crypto::{CryptoError, random};
-use keystead_types::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
-
-use super::identify::is_sealed_at;
-use crate::healing::AddressHolder;
 
 /// This must end well within the timeout of the claimant's request.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -43,18 +39,8 @@ impl ClaimantId {
         }
     }
 
-    /// Finds out what answers at `address`, which is the recorded one of `member`.
-    pub async fn find_holder_of(self, address: String, member: NodeId) -> AddressHolder {
-        let asking = timeout(ANSWER_TIMEOUT, is_sealed_at(&address, member));
-        match tokio::join!(self.answers_at(&address), asking) {
-            (true, _) => AddressHolder::Claimant,
-            (false, Ok(true)) => AddressHolder::SealedMember,
-            (false, _) => AddressHolder::Other,
-        }
-    }
-
     /// Whether this id is shown at `address`.
-    async fn answers_at(self, address: &str) -> bool {
+    pub async fn answers_at(self, address: &str) -> bool {
         let reading = async {
             let mut shown = [0; 16];
             TcpStream::connect(address).await.ok()?.read_exact(&mut shown).await.ok()?;
