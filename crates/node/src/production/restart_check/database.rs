@@ -1,8 +1,8 @@
 //! Checks the files of the database, and says what to do about their damage.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, io};
 
 use futures::future::join_all;
 use keystead_config::Config;
@@ -90,7 +90,11 @@ impl DatabaseCheck {
         if runs_in_chart() {
             // A pod has no other disk.
             let pod = &self.name;
-            let save = format!("kubectl exec {pod} -- keystead backup create --local - >{file}");
+            let kubectl = match env::var("KEYSTEAD_HELM_NAMESPACE") {
+                Ok(namespace) => format!("kubectl --namespace {namespace}"),
+                Err(_) => "kubectl".to_owned(),
+            };
+            let save = format!("{kubectl} exec {pod} -- keystead backup create --local - >{file}");
             return finding.with_command(Place::Operator, save);
         }
         let save = privileged(&format!("keystead backup create --local {file}"));
