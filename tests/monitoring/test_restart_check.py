@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import json
+import os
 import random
 import shutil
 import socket
@@ -101,6 +102,58 @@ def test_each_damaged_file_has_its_finding(members):
     member_files.rename(node.data / "peer")
     node.configure()
     assert not health.findings(asked, "WouldNotStart")
+
+
+def test_a_finding_does_not_quote_a_damaged_key():
+    # A node that may heal would replace the file, so it would report nothing.
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        file = node.data / "peer/node.key"
+        # A parser of PEM quotes a first line that it does not understand, here with the whole key.
+        first_line, *body, _last_line = file.read_text().splitlines()
+        file.write_text(first_line + "".join(body) + "\n")
+        [finding] = health.findings(node, "WouldNotStart")
+        shown = json.dumps(finding) + node.output()
+    part = body[0][-16:]
+    assert finding["Subject"] == "peer"
+    for quoted in (part, ", ".join(map(str, part.encode()))):
+        assert quoted not in shown
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    ["data/admin.lock", "audit*/changes", "audit*/changes/*.jsonl", "audit*/requests/*.tree"],
+)
+def test_a_file_that_the_node_may_not_open_is_found(tmp_path, pattern):
+    node = Server(tmp_path).initialise()
+    if os.geteuid() == 0:
+        unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+        server = node.command()
+        node.command = lambda: [*unprivileged, *server]
+    node.start()
+    node.client().create_key()
+    [file] = tmp_path.glob(pattern)
+    mode = file.stat().st_mode
+    file.chmod(0)
+    [finding] = health.findings(node, "WouldNotStart")
+    assert str(file) in finding["Cause"]
+    assert node.stop() == 0
+    node.launch()
+    assert node.process.wait(60) != 0, "the finding was a false alarm"
+    file.chmod(mode)
+    assert not health.findings(node.start(), "WouldNotStart")
+    assert node.stop() == 0
+
+
+def test_the_command_that_saves_a_pod_names_its_namespace(tmp_path):
+    as_pod = {"KEYSTEAD_HELM_RELEASE": "kms", "KEYSTEAD_HELM_NAMESPACE": "keys"}
+    with serving(tmp_path, {"": {"name": "kms-0"}}, as_pod) as node:
+        node.client().create_key()
+        node.data = tmp_path / "data"
+        flip_bit_in_write_ahead_log(node)
+        checked_health(node)
+        [finding] = health.findings(node, "DatabaseDamaged")
+    assert "kubectl --namespace keys exec kms-0 -- keystead backup" in str(finding["Commands"])
 
 
 def test_the_member_with_another_join_secret_is_named(members):

@@ -177,16 +177,20 @@ fn check_directories(config: &Config) -> Result<()> {
 }
 
 /// A command that ran as root may have left files that the node cannot open. A start reads the
-/// end of each log, and the plan of an import.
+/// plan of an import, and the files of each log's last segment.
 fn check_trail_files(trail: &Path) -> Result<()> {
-    let paths_in = |folder: &Path| {
-        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
-    };
-    let mut opened = vec![trail.join(PLAN_FILE)];
+    check_access(&trail.join(PLAN_FILE), Access::READ_OK)?;
     for log in [LogName::Requests, LogName::Changes] {
-        opened.extend(paths_in(&trail.join(log.as_str())).max());
+        let folder = trail.join(log.as_str());
+        check_access(&folder, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?;
+        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let files = Vec::from_iter(entries.map(|entry| entry.path()));
+        let last_segment = files.iter().filter_map(|file| file.file_prefix()).max();
+        for file in files.iter().filter(|file| file.file_prefix() == last_segment) {
+            check_access(file, Access::READ_OK)?;
+        }
     }
-    opened.iter().try_for_each(|file| check_access(file, Access::READ_OK))
+    Ok(())
 }
 
 /// A missing file passes.
