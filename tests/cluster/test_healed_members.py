@@ -3,10 +3,13 @@
 import contextlib
 import shutil
 import time
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from cluster.test_healing import HEAL, SET_ASIDE, await_voters, new_key, zero_manifest
+from cluster.test_node_certificate_ends import sign_externally
 from support import archive_sites, audit_trail, health
+from support.certificates import Authority
 from support.cluster import SETTLE_SECONDS, Member, running
 from support.node import eventually
 from support.releases import CLUSTER_VERSION
@@ -380,3 +383,22 @@ def test_a_healed_member_keeps_its_strict_archive_and_its_accepted_settings(tmp_
         assert switches().index((node.node_id, "on")) < switches().index((old_id, "off"))
         health.see(node, "DataSetAside")
         assert not health.findings(node, "SettingsDiffer")
+
+
+@pytest.mark.slow
+def test_a_member_with_an_external_ca_keeps_its_database_and_its_place():
+    with healing_cluster() as cluster:
+        authority = Authority("external")
+        tomorrow = datetime.now(UTC) + timedelta(days=1)
+        cluster.stop()
+        for member in cluster.nodes:
+            sign_externally(member, authority, tomorrow)
+            member.launch()
+        cluster.settle()
+        node, witness = cluster.followers
+        members = roles(witness)
+        zero_manifest(node)
+        node.launch()
+        assert "certificates of an external CA" in health.see(node, "HealingWaits")["Cause"]
+        assert not list(node.data.glob(f"{SET_ASIDE}*"))
+        assert roles(witness) == members
