@@ -237,7 +237,7 @@ impl ConditionInputs<'_> {
     fn token_issue_time(&self, principal: &Principal) -> Option<UnixMillis> {
         match (self.session, self.source, principal) {
             (Some(session), ..) => {
-                Some(session.issued_at).filter(|_| session.kind != SessionKind::StoredForAccessKey)
+                (session.kind != SessionKind::StoredForAccessKey).then_some(session.issued_at)
             }
             (
                 None,

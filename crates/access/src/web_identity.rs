@@ -342,7 +342,7 @@ fn build_session(
     Ok(Session {
         // Members of earlier releases would reject a token with these two.
         person_name: person_name.unwrap_or_default().to_owned(),
-        claims: Some(claims).filter(|_| context.view.cluster_version() >= IAM_CONDITIONS_VERSION),
+        claims: (context.view.cluster_version() >= IAM_CONDITIONS_VERSION).then_some(claims),
         oidc_provider: Some(SessionOidcProvider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),
         ..builder.build(holder, role.sessions_valid_after.max(valid_after), seconds.into())?

@@ -18,7 +18,7 @@ const MAX_QUOTED_CHARS: usize = 256;
 pub struct Violations {
     /// True for JSON, whose decoder reports unknown enum values. Validation must not repeat them.
     decoder_checks_enums: bool,
-    path: SmallVec<[Segment; 4]>,
+    path: SmallVec<Segment, 4>,
     count: usize,
     messages: Vec<String>,
     decode_failure: Option<&'static str>,

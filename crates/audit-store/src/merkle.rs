@@ -36,9 +36,9 @@ pub(crate) type Fingerprint = [u8; 4];
 impl Hash {
     /// Hashes a record, without its line feed.
     pub fn of_leaf(record: &[u8]) -> Self {
-        let mut input = SmallVec::<[u8; USUAL_RECORD_BYTES]>::with_capacity(1 + record.len());
+        let mut input = SmallVec::<u8, USUAL_RECORD_BYTES>::with_capacity(1 + record.len());
         input.push(LEAF_MARK);
-        input.extend_from_slice(record);
+        input.extend_from_slice_copy(record);
         Self(sha256(&input))
     }
 

@@ -309,7 +309,7 @@ fn leaving() -> NotRecorded {
 /// Whole lines for the trail, with their hashes if it has a store.
 struct Records {
     lines: Vec<u8>,
-    leaves: SmallVec<[Leaf; 1]>,
+    leaves: SmallVec<Leaf, 1>,
     /// Whether they record a change that is not in the replicated state.
     is_change: bool,
 }

@@ -82,10 +82,10 @@ pub(crate) fn decrypt(
 }
 
 /// `start` is the header, the salt and the commitment.
-fn associated_data(start: &[u8], binding: &[u8]) -> SmallVec<[u8; 256]> {
+fn associated_data(start: &[u8], binding: &[u8]) -> SmallVec<u8, 256> {
     let mut aad = SmallVec::with_capacity(start.len() + binding.len());
-    aad.extend_from_slice(start);
-    aad.extend_from_slice(binding);
+    aad.extend_from_slice_copy(start);
+    aad.extend_from_slice_copy(binding);
     aad
 }
 

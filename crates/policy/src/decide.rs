@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::caller::{PrincipalMatch, Principals};
 use crate::condition::Condition;
@@ -175,19 +175,19 @@ fn allow_paths<'a>(
     key: Option<(Kind, Matches<'a>)>,
     grants: Matches<'a>,
     own: Option<DecidedBy<'a>>,
-) -> SmallVec<[AllowPath<'a>; 5]> {
+) -> SmallVec<AllowPath<'a>, 5> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
         // Without a resource policy, only identity policies in the owning account can allow.
         let by = own.filter(|_| at_home);
-        return smallvec![AllowPath {
+        return SmallVec::from([AllowPath {
             allowed_by: by,
             needs_identity_policy: false,
             needs_boundary_and_session: true,
-        }];
+        }]);
     };
     let foreign = needs_identity_policy(query, kind);
-    smallvec![
+    SmallVec::from([
         AllowPath {
             allowed_by: key.exact_allow,
             needs_identity_policy: foreign,
@@ -213,7 +213,7 @@ fn allow_paths<'a>(
             needs_identity_policy: true,
             needs_boundary_and_session: true,
         },
-    ]
+    ])
 }
 
 /// Whether a resource policy of this kind cannot allow the request alone, even if it names the caller.

@@ -60,6 +60,9 @@ mod timings;
 pub mod traits;
 mod types;
 
+// This dependency has no code. It gives the linker the compiled RocksDB.
+use keystead_rocksdb_library as _;
+
 pub use advice::RECOVERY_ADVICE;
 pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
 pub use erase::EraseError;

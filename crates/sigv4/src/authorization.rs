@@ -22,7 +22,7 @@ static DATE_HEADER: HeaderName = DATE;
 static AMZ_DATE_HEADER: HeaderName = HeaderName::from_static(AmzDate::HEADER);
 static TOKEN_HEADER: HeaderName = HeaderName::from_static("x-amz-security-token");
 
-type HeaderNames<'a> = SmallVec<[&'a str; 10]>;
+type HeaderNames<'a> = SmallVec<&'a str, 10>;
 
 /// A parsed `Authorization` header with the request's date and session token. None of it can be
 /// trusted until the signature is verified.

@@ -72,7 +72,7 @@ impl<'b> Segment<'b> {
     /// Verifies the header with the newest root key that both the segment and `keyring` know.
     pub fn has_proof(&self, keyring: &Keyring) -> bool {
         let epoch = root_epoch(&self.header).min(keyring.root_epoch());
-        let proofs = self.bytes[self.header_end..].chunks_exact(envelope::OVERHEAD);
+        let (proofs, _) = self.bytes[self.header_end..].as_chunks::<{ envelope::OVERHEAD }>();
         let binding = binding(PROOF_LABEL, &self.bytes[..self.header_end]);
         proof_epochs(&self.header).zip(proofs).any(|(of, proof)| {
             of == epoch

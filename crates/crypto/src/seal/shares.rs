@@ -117,7 +117,8 @@ impl Share {
             return Err(ShareError::OtherSeal(seal_id).into());
         }
         let ShareScheme { check_values, .. } = ShareScheme::parse(sealed)?;
-        let expected = check_values.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
+        let (check_values, _) = check_values.as_chunks::<CHECK_LEN>();
+        let expected = check_values.get(usize::from(number) - 1);
         let known = check_value(number, &self.values)?;
         if expected.is_some_and(|expected| constant_time_eq(expected, &known)) {
             return Ok(());
@@ -258,7 +259,8 @@ fn read_hex(digits: &str) -> Option<Zeroizing<Vec<u8>>> {
         return None;
     }
     let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_LEN + CHECKSUM_LEN));
-    for pair in digits.as_bytes().chunks_exact(2) {
+    let (pairs, _) = digits.as_bytes().as_chunks::<2>();
+    for pair in pairs {
         let digit = |at: usize| char::from(pair[at]).to_digit(16);
         bytes.push(u8::try_from((digit(0)? << 4) | digit(1)?).ok()?);
     }

@@ -119,7 +119,7 @@ struct Bench<'a> {
 pub async fn run(options: &Options) -> Result<CheckReport> {
     let fixture = Fixture::new(&options.folder)?;
     let mut clusters = Vec::new();
-    let own = Some(&options.common.binary).filter(|_| options.only != Some(System::Etcd));
+    let own = (options.only != Some(System::Etcd)).then_some(&options.common.binary);
     for (side, program) in [(System::Keystead, own), (System::Released, options.released.as_ref())]
     {
         let Some(program) = program else { continue };

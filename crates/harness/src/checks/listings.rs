@@ -80,7 +80,7 @@ async fn create_keys(target: &Target, count: usize) -> Result<BTreeSet<String>> 
         workers.spawn(async move {
             let mut made = Vec::new();
             let take = |left: usize| left.checked_sub(1);
-            while let Ok(number) = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
+            while let Ok(number) = left.try_update(Ordering::Relaxed, Ordering::Relaxed, take) {
                 made.push(
                     create_key_with_alias_and_grant(&mut client, &format!("alias/stays-{number}"))
                         .await?,

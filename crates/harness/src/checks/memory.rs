@@ -91,7 +91,7 @@ async fn create_keys(target: &Target, count: usize) -> Result<()> {
         let (mut client, left) = (Client::new(target.clone()), left.clone());
         async move {
             let take = |left: usize| left.checked_sub(1);
-            while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+            while left.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
                 client.call_ok("CreateKey", &json!({})).await?;
             }
             Ok(())

@@ -72,7 +72,7 @@ async fn create_keys(
     let mut client = Client::new(target);
     let (mut ids, mut attempts) = (Vec::new(), 0);
     let take = |left: usize| left.checked_sub(1);
-    while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+    while left.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
         let (id, tried) = create_key(&mut client, &mut rng).await?;
         ids.push(id);
         attempts += tried;

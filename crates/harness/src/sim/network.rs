@@ -185,7 +185,8 @@ impl Network {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;
         let is_meant = id.is_none_or(|id| id == inbox.node_id());
-        Some((inbox.clone(), *state.boot_ids.get(&host)?)).filter(|_| is_meant)
+        let boot_id = *state.boot_ids.get(&host)?;
+        is_meant.then(|| (inbox.clone(), boot_id))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -175,7 +175,7 @@ impl World {
     /// Observes all nodes on every tick, until the task is aborted.
     pub(super) async fn observe_nodes(self: Arc<Self>) {
         let mut leader: Option<Vote> = None;
-        for tick in 0u32.. {
+        for tick in 0..=u32::MAX {
             for host in &self.hosts {
                 let Some(running) = host.running_node() else { continue };
                 if let Some(reason) = stop_reason(&running) {

@@ -31,7 +31,7 @@ impl Bucket {
             let full_at = full_at.max(now) + one;
             (full_at <= now + window_nanos).then_some(full_at)
         };
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 }
 

@@ -192,7 +192,7 @@ impl FairScheduler {
             NO_ACCOUNT => Some(account),
             _ => Some(SEVERAL_ACCOUNTS),
         };
-        let _ = self.only_account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, noted);
+        let _ = self.only_account.try_update(Ordering::Relaxed, Ordering::Relaxed, noted);
     }
 
     async fn run_in_turns<F: Future>(

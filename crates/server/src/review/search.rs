@@ -177,7 +177,7 @@ fn all_keys<'v>(
     });
     let others = view.keys_of(account, after_key).map(move |key| {
         let was_listed = sees_aliases && view.aliases_of_key(key.id).next().is_some();
-        (key.id.to_string(), Some(key).filter(|_| !was_listed))
+        (key.id.to_string(), (!was_listed).then_some(key))
     });
     Ok(Box::new(named.chain(others)))
 }

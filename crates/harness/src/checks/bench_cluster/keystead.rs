@@ -223,11 +223,12 @@ impl Node {
 /// Returns the voters and a learner.
 fn allocate_nodes(folder: &Path) -> Result<Vec<Node>> {
     let ports = free_ports::<{ 3 * (NODES + 1) }>()?;
-    let node = |(number, ports): (usize, &[u16])| {
+    let node = |(number, ports): (usize, &[u16; 3])| {
         let at = |index: usize| SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
         let name = format!("node-{number}");
         let folder = folder.join(&name);
         Node { name, dir: folder, client_addr: at(0), monitoring_addr: at(1), peer_addr: at(2) }
     };
-    Ok(ports.chunks_exact(3).enumerate().map(node).collect())
+    let (ports_by_node, _) = ports.as_chunks::<3>();
+    Ok(ports_by_node.iter().enumerate().map(node).collect())
 }

@@ -99,7 +99,7 @@ impl RaceRunner {
     async fn run_races(&mut self, principals: &Principals) {
         let take = |races_left: usize| races_left.checked_sub(1);
         while let Ok(races_left) =
-            self.races_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+            self.races_left.try_update(Ordering::Relaxed, Ordering::Relaxed, take)
         {
             let kind = KINDS[races_left % KINDS.len()];
             match self.run_race(kind, principals).await {
