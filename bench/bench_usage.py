@@ -79,7 +79,7 @@ def main():
         shells = [stack.enter_context(started(server)).shell() for server in servers]
         pages = [stack.enter_context(console(shell)) for shell in shells]
         few, many = (key_usage(shell, ALIAS)[0] for shell in shells)
-        for pair in zip(*map(ways_to_ask, servers, pages), strict=True):
+        for pair in zip(*map(ways_to_ask, servers, pages, strict=True), strict=True):
             rounds = [list(map(milliseconds, pair)) for _ in range(ROUNDS)]
             short, long = map(statistics.median, zip(*rounds, strict=True))
             ratios.append(long / short)

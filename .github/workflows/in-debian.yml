@@ -30,7 +30,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests make networks and mounts, and start a Docker engine of their own.
       options: --privileged --init --cgroupns=host --shm-size=1g
       volumes:
@@ -68,11 +68,16 @@ jobs:
       - uses: actions/setup-go@40f1582b2485089dde7abd97c1529aa768e1baff # v5.6.0
         with: {go-version: stable, cache: false}
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
-        with: {node-version: 20}
+        with: {node-version: 26}
       - uses: azure/setup-kubectl@829323503d1be3d00ca8346e5391ca0b07a9ab0d # v5.1.0
       # It installs actionlint and some of the clients.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
+      - name: Install Python, Java and Maven, which are too old in Debian
+        run: |
+          micromamba create --yes --override-channels --channel conda-forge --prefix /opt/languages \
+            "python=$(<.python-version)" openjdk=25 maven
+          ln --symbolic /opt/languages/bin/{python3,java,javac,mvn} /usr/local/bin
       # No older cache is restored: Cargo never removes what it compiled for other dependencies.
       - if: inputs.saves-cache
         uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
@@ -80,14 +85,14 @@ jobs:
           path: |
             ${{ env.KEYSTEAD_CACHE }}
             /usr/local/cargo/registry
-          key: debian-${{ hashFiles('rust-toolchain.toml', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
+          key: debian-${{ hashFiles('rust-toolchain.toml', '.python-version', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
       - if: ${{ !inputs.saves-cache }}
         uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: |
             ${{ env.KEYSTEAD_CACHE }}
             /usr/local/cargo/registry
-          key: debian-${{ hashFiles('rust-toolchain.toml', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
+          key: debian-${{ hashFiles('rust-toolchain.toml', '.python-version', '**/Cargo.lock', 'tests/**/requirements*.txt') }}
       - name: Install the packages that all tests need
         run: . scripts/lib/common.sh && need "$PROGRAMS_OF_BUILD" "$PROGRAMS_OF_TESTS" "${PROGRAMS_OF[@]}"
       - if: inputs.with-packages

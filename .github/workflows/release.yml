@@ -20,10 +20,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     # The image gets the packages of the system that builds it. No cache is restored into a release.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
-      - name: Install the tools
-        run: apt-get update && apt-get install --yes python3-venv
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       - uses: actions/setup-go@40f1582b2485089dde7abd97c1529aa768e1baff # v5.6.0
         with:
           go-version: stable
@@ -32,6 +32,11 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - name: Install Python, which is too old in Debian
+        run: |
+          micromamba create --yes --override-channels --channel conda-forge --prefix /opt/python \
+            "python=$(cat .python-version)"
+          ln --symbolic /opt/python/bin/python3 /usr/local/bin
       - name: Build the packages and the chart
         run: |
           git config --global --add safe.directory "$PWD"

@@ -13,7 +13,6 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import TypeVar
 
 from . import wrk
 from .delay import delayed_port
@@ -33,7 +32,6 @@ LONG_ROUND_FACTOR = 3
 WORKER_THREADS = "tokio"
 
 Figures = dict[str, float]
-Side = TypeVar("Side", bound=Site | OpenBao)
 
 
 def thread_nanoseconds(pids: list[int]) -> Counter[str]:
@@ -103,7 +101,7 @@ def beside_flood(side: Site, client: str, seconds: int) -> Figures:
     return figures | {"factor": flooded / quiet, "large requests/s": flood.per_second}
 
 
-def compare(
+def compare[Side: Site | OpenBao](
     row: str, sides: Mapping[str, Side], measure: Callable[[Side], Figures], rounds: int
 ) -> None:
     # The warm-up.

@@ -47,12 +47,18 @@ skip() {
 . "$ROOT/scripts/lib/selection.sh"
 choose_toolchain
 
-# forget_other_checkouts FOLDER: removes what another checkout has compiled into the target directory. Cargo compares
-# only the times of files, and would take those crates for the ones in FOLDER.
+# forget_our_crates PROFILE_FOLDER...: makes Cargo compile Keystead's crates again. Cargo compares only the times of
+# files, and would take the crates of another copy of the sources for those of this one.
+forget_our_crates() {
+  local folder
+  for folder in "$@"; do rm -rf "$folder"/build/keystead*/*/fingerprint; done
+}
+
+# forget_other_checkouts FOLDER: forgets what a checkout other than FOLDER has compiled into the target directory.
 forget_other_checkouts() {
   local marker="$CARGO_TARGET_DIR/checkout"
   if [ -e "$marker" ] && [ "$(<"$marker")" != "$1" ]; then
-    rm -rf "$CARGO_TARGET_DIR"/{,*-linux-gnu/}*/.fingerprint/keystead*
+    forget_our_crates "$CARGO_TARGET_DIR"/{,*-linux-gnu/}*
   fi
   mkdir -p "$CARGO_TARGET_DIR"
   printf '%s\n' "$1" >"$marker"
@@ -130,8 +136,7 @@ build_broken() {
   shift
   [ $# -gt 0 ] || set -- --bins --examples
   copy="$(broken_copy "$defect")"
-  # Cargo would take the crates of another copy for these.
-  rm -rf "$target"/*/.fingerprint/keystead*
+  forget_our_crates "$target"/*
   CARGO_TARGET_DIR="$target" cargo_in "$copy" build "$@" >&2
   mkdir -p "$copy/built"
   find "$target" -maxdepth 2 -name 'keystead*' -type f -perm -u+x -newer "$copy/Cargo.toml" \
@@ -145,12 +150,6 @@ locked() {
     fail "cannot write to the cache $CACHE; KEYSTEAD_CACHE chooses another folder"
   exec 9>"$1"
   flock --nonblock 9 || { say "waiting for another run, which holds $1" && flock 9; }
-}
-
-# need_python: ends the script unless Python is new enough.
-need_python() {
-  python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-    fail "the tests need Python 3.11 or newer; this is $(python3 --version)"
 }
 
 # installed FOLDER WHAT COMMAND...: prints FOLDER. Unless an earlier run has completed it, it first
@@ -172,13 +171,11 @@ installed() {
 hash_of() { cat "$@" | sha256sum | cut -c1-16; }
 
 # python_venv REQUIREMENTS: prints the folder of a virtual environment with exactly these.
-python_venv() { installed "$CACHE/venv-$(hash_of "$1")" "${1#"$ROOT/"}" make_venv "$1"; }
+python_venv() { installed "$CACHE/venv-$PINNED_PYTHON-$(hash_of "$1")" "${1#"$ROOT/"}" make_venv "$1"; }
 
 make_venv() {
-  need_python
-  # The system's Python is built with optimisations, which that of a version manager often lacks.
-  local python=/usr/bin/python3
-  "$python" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=python3
+  local python
+  python="$(pinned_python)"
   "$python" -m venv "$2"
   "$2/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1"
   "$2/bin/pip" check

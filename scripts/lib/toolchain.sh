@@ -1,7 +1,10 @@
 # shellcheck shell=bash
-# Finds the Rust that rust-toolchain.toml pins, also without a network. Sourced by common.sh.
+# Finds the Rust that rust-toolchain.toml pins, also without a network, and the Python of .python-version.
+# Sourced by common.sh.
 
 PINNED_RUST="$(sed -n 's/^channel = "\(.*\)"$/\1/p' "$ROOT/rust-toolchain.toml")"
+# Tink, one of the tested clients, has no build for Python 3.15.
+PINNED_PYTHON="$(<"$ROOT/.python-version")"
 
 # choose_toolchain: exports RUSTUP_TOOLCHAIN if an installed toolchain has the pinned version. rustup
 # alone would download that version again if its name here is `stable`.
@@ -27,4 +30,19 @@ need_toolchain() {
     fail "rustup could not install Rust $PINNED_RUST, and has no default toolchain"
   export RUSTUP_TOOLCHAIN
   say "rustup could not install it; going on with $(rustc --version), whose lints may differ"
+}
+
+# need_python: ends the script unless python3 is at least the pinned version.
+need_python() {
+  python3 -c "import sys; sys.exit(sys.version_info < (${PINNED_PYTHON/./, }))" ||
+    fail "the scripts need Python $PINNED_PYTHON or newer; this is $(python3 --version)"
+}
+
+# pinned_python: prints the path of the pinned Python, or else that of a newer python3. A version manager reads
+# .python-version only inside the checkout.
+pinned_python() {
+  local print_path='import sys; print(sys.executable)'
+  env --chdir="$ROOT" "python$PINNED_PYTHON" -c "$print_path" 2>/dev/null && return
+  need_python
+  python3 -c "$print_path"
 }

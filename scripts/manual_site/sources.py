@@ -22,7 +22,7 @@ class Link:
     anchor: str
 
     @classmethod
-    def on_page(cls, page: Path, address: str) -> "Link":
+    def on_page(cls, page: Path, address: str) -> Link:
         name, _, anchor = address.partition("#")
         target = (page.parent / name).resolve() if name else page
         return cls(address, target, anchor)

@@ -221,7 +221,7 @@ def test_a_wildcard_for_one_account_is_that_account(own):
 def test_a_parameter_counts_with_the_values_that_the_key_supports(own):
     users, names = [new_user(own), new_user(own)], ["RSAES_OAEP_SHA_1", "SYMMETRIC_DEFAULT"]
     tests = (equals("kms:EncryptionAlgorithm", name) for name in names)
-    statements = map(encrypting, [user.arn for user in users], tests)
+    statements = map(encrypting, [user.arn for user in users], tests, strict=True)
     arn = create(own, statement(), *statements, KeySpec="RSA_2048", KeyUsage="ENCRYPT_DECRYPT")
     assert users[0].client().encrypt(KeyId=arn, Plaintext=b"x", EncryptionAlgorithm=names[0])
     assert list(rows(own, arn)) == [ROOT, users[0].arn]

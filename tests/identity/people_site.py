@@ -28,7 +28,7 @@ class Person:
     name: str | None
 
     @classmethod
-    def new(cls) -> "Person":
+    def new(cls) -> Person:
         return cls(unique_name("sub"), f"{unique_name('dora')}@shop.example")
 
     def token(self, **claims: Any) -> str:

@@ -13,6 +13,7 @@ COPIED = [
     "Cargo.lock",
     "crates/keystead/commit",
     "rust-toolchain.toml",
+    ".python-version",
     "tests/allowed-skips.txt",
     "tests/support/releases.py",
     "tests/durations.txt",

@@ -264,21 +264,27 @@ def test_a_former_name_leads_to_the_present_one(clone, word, advice):
     assert done.returncode == 1 and advice in done.stdout
 
 
-def run_real_cargo(clone, **variables):
+def run_real_cargo(clone, arguments="--version", **variables):
     shutil.copy(ROOT / "scripts/lib/common.sh", clone.root / "scripts/lib")
-    clone.script("scripts/try", 'cargo_in "$ROOT" --version')
+    clone.script("scripts/try", f'cargo_in "$ROOT" {arguments}')
     return clone.run("scripts/try", **variables)
 
 
 def test_the_crates_of_another_checkout_are_compiled_again(clone, tmp_path):
+    # The real Cargo is the judge, because its versions keep their fingerprints in different places.
     target = tmp_path / "shared-target"
-    (compiled := target / "debug/.fingerprint/keystead-kms-0").mkdir(parents=True)
-    for _ in range(2):
-        run_real_cargo(clone, CARGO_TARGET_DIR=str(target))
-        assert compiled.exists()
+    clone.write("Cargo.toml", '[package]\nname = "keystead-kms"\nedition = "2024"\n')
+    clone.write("src/lib.rs", "")
+
+    def compiles():
+        done = run_real_cargo(clone, "check --offline", CARGO_TARGET_DIR=str(target))
+        assert done.returncode == 0, done.stdout
+        return "Checking keystead-kms" in done.stdout
+
+    assert compiles()
+    assert not compiles()
     (target / "checkout").write_text("/another/checkout\n")
-    run_real_cargo(clone, CARGO_TARGET_DIR=str(target))
-    assert not compiled.exists()
+    assert compiles()
 
 
 def test_a_folder_without_rocksdb_is_refused_before_the_build(clone, tmp_path):

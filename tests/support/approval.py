@@ -55,7 +55,7 @@ class Request:
             return not patterns or any(fnmatch.fnmatchcase(value, one) for one in patterns)
 
         values = self.operation, self.spec, self.option
-        return next(row for row in ROWS if all(map(fits, values, row)))
+        return next(row for row in ROWS if all(map(fits, values, row, strict=False)))
 
     @property
     def unapproved(self):

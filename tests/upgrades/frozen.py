@@ -117,5 +117,5 @@ def has(found, written):
     if isinstance(written, dict):
         return all(name in found and has(found[name], value) for name, value in written.items())
     if isinstance(written, list):
-        return len(found) == len(written) and all(map(has, found, written))
+        return len(found) == len(written) and all(map(has, found, written, strict=True))
     return found == written

@@ -48,9 +48,9 @@ class Credential:
     keys: tuple[str, ...] = dataclasses.field(default=(), repr=False)
     token: str = dataclasses.field(default="", repr=False)
     certificate: Any = dataclasses.field(default=None, repr=False)
-    children: list["Credential"] = dataclasses.field(default_factory=list, repr=False)
+    children: list[Credential] = dataclasses.field(default_factory=list, repr=False)
 
-    def family(self) -> list["Credential"]:
+    def family(self) -> list[Credential]:
         """Returns this credential, and all that came from it."""
         return [self, *(member for child in self.children for member in child.family())]
 
