@@ -66,7 +66,7 @@ def install_java(work):
 def install_node(work):
     project = copy(HERE / "node", work / "node")
     shell(project, PAGE["Testcontainers for Node.js"][0])
-    shell(project, "npm install --save-dev @testcontainers/localstack@11.14.0")
+    shell(project, "npm install --save-dev @testcontainers/localstack@12.1.0")
 
 
 def install(work):
