@@ -133,6 +133,9 @@ def test_a_file_that_the_node_may_not_open_is_found(tmp_path, pattern):
     node.start()
     node.client().create_key()
     [file] = tmp_path.glob(pattern)
+    # A start ignores a file that is no segment.
+    (tmp_path / "audit.json.d/changes/notes.txt").touch(mode=0)
+    assert not health.findings(node, "WouldNotStart")
     mode = file.stat().st_mode
     file.chmod(0)
     [finding] = health.findings(node, "WouldNotStart")

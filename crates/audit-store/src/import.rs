@@ -17,7 +17,7 @@ use crate::note::{Signer, Verifier};
 use crate::record::{event_id_of, is_of_earlier_release, split_lines};
 
 /// Says how far the import of an earlier release's audit file has come.
-pub const PLAN_FILE: &str = "earlier.json";
+pub(crate) const PLAN_FILE: &str = "earlier.json";
 const BYTES_PER_STEP: u64 = 64 << 20;
 /// Of a larger file, only the end is copied. Packed, that takes about half of the store.
 const MAX_BYTES_PER_STORE_BYTE: u64 = 4;

@@ -46,7 +46,6 @@ pub use change_id::ChangeId;
 pub use coverage::{AnchoredTree, FILES_MISSING, HeldTree, Holdings, Missing};
 pub use extent::{Extent, ExtentKind};
 pub use gap::{Acknowledgement, Gap};
-pub use import::PLAN_FILE;
 pub use invisible::escape_invisible;
 pub use leaf::Leaf;
 pub use lines::LineSource;

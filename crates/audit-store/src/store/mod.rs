@@ -7,6 +7,7 @@ mod floor;
 mod holdings;
 mod inheritance;
 mod maintenance;
+mod permissions;
 mod signing;
 mod verification;
 

@@ -1,12 +1,11 @@
 //! Reads the configuration that the next start would find, and checks that it fits this node.
 
-use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_admin::AdminSocket;
-use keystead_audit_store::{LogName, PLAN_FILE};
+use keystead_audit_store::Store;
 use keystead_config::Config;
 use keystead_lifecycle::boot::SNAPSHOTS_DIR;
 use keystead_raft::Node;
@@ -161,7 +160,7 @@ fn check_directories(config: &Config) -> Result<()> {
     let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
     checked.transpose().context("open the audit trail")?;
     if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
-        check_trail_files(with_trail)?;
+        Store::check_permissions(with_trail).context("open the audit trail")?;
     }
     if let Some(directory) = config.audit.plain_file.as_deref().filter(|path| path.is_dir()) {
         bail!("audit.path must name a file, but {} is a directory", directory.display());
@@ -172,23 +171,6 @@ fn check_directories(config: &Config) -> Result<()> {
             _ => access(file, Access::WRITE_OK).map_err(Into::into),
         };
         opened.with_context(|| format!("open the audit file {}", file.display()))?;
-    }
-    Ok(())
-}
-
-/// A command that ran as root may have left files that the node cannot open. A start reads the
-/// plan of an import, and the files of each log's last segment.
-fn check_trail_files(trail: &Path) -> Result<()> {
-    check_access(&trail.join(PLAN_FILE), Access::READ_OK)?;
-    for log in [LogName::Requests, LogName::Changes] {
-        let folder = trail.join(log.as_str());
-        check_access(&folder, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?;
-        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
-        let files = Vec::from_iter(entries.map(|entry| entry.path()));
-        let last_segment = files.iter().filter_map(|file| file.file_prefix()).max();
-        for file in files.iter().filter(|file| file.file_prefix() == last_segment) {
-            check_access(file, Access::READ_OK)?;
-        }
     }
     Ok(())
 }
