@@ -119,7 +119,12 @@ impl<'a> Plan<'a> {
             if !machine.config_dir.join(TPM_CREDENTIAL_FILE).exists() {
                 plan.add_secret(
                     "seal.key",
-                    &Zeroizing::new(STANDARD.decode(&member.seal_file.0)?),
+                    &Zeroizing::new(
+                        STANDARD
+                            .decode(&member.seal_file.0)
+                            .ok()
+                            .context("the seal in the kit is not base64")?,
+                    ),
                 )?;
             }
             plan.add_secret("join.secret", member.join_secret.0.as_bytes())?;

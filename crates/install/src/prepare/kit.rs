@@ -215,7 +215,12 @@ impl Kit {
     }
 
     pub fn seal(&self) -> Result<KitSeal> {
-        let key = Zeroizing::new(STANDARD.decode(&self.member.seal_file.0)?);
+        let key = Zeroizing::new(
+            STANDARD
+                .decode(&self.member.seal_file.0)
+                .ok()
+                .context("the seal in the kit is not base64")?,
+        );
         let seal = Seal::from_key(SealKind::File, Vec::new(), key.as_slice().try_into()?)?;
         Ok(KitSeal { id: seal.id().to_owned(), generated_ms: self.seal_generated_ms })
     }

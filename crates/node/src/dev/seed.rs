@@ -152,7 +152,8 @@ fn parse_material(text: &str, named: Option<KeySpec>) -> Result<KeyMaterial> {
         );
         return Ok(key);
     }
-    let bytes = STANDARD.decode(text.trim()).context("material is not base64")?;
+    // The decoder's error would quote a character of the key.
+    let bytes = STANDARD.decode(text.trim()).ok().context("material is not base64")?;
     let spec = named.unwrap_or(KeySpec::SymmetricDefault);
     ensure!(spec != KeySpec::SymmetricDefault || bytes.len() == 32, "material is not 32 bytes");
     KeyMaterial::from_fixture(spec, &bytes).with_context(|| format!("read material for {spec}"))
