@@ -49,7 +49,9 @@ class Authority:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         unlimited = x509.BasicConstraints(ca=True, path_length=None)
-        self.certificate = _sign(parent or self, self.name, self.key, [unlimited], -DAY, ends)
+        signs = ("digital_signature", "key_cert_sign", "crl_sign")
+        extensions = [unlimited, x509.KeyUsage(**{use: use in signs for use in KEY_USES})]
+        self.certificate = _sign(parent or self, self.name, self.key, extensions, -DAY, ends)
 
     @property
     def pem(self):
@@ -89,4 +91,10 @@ def _sign(authority, subject, key, extensions, begins, ends):
         # A certificate without a subject is known by its names, which are critical then.
         critical = not isinstance(extension, x509.ExtendedKeyUsage)
         builder = builder.add_extension(extension, critical)
+    # Python verifies strictly, so it demands these two.
+    for identifier in (
+        x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
+        x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key()),
+    ):
+        builder = builder.add_extension(identifier, critical=False)
     return builder.sign(authority.key, hashes.SHA256())

@@ -24,6 +24,7 @@ WITHOUT_COMPILER = {
     "OpenSSL": ["sh", "-c", OPENSSL],
     "GnuTLS": ["sh", "-c", GNUTLS],
     "gRPC's C core": [sys.executable, SOURCES / "grpc_client.py"],
+    "Python": [sys.executable, SOURCES / "python_client.py"],
 }
 
 

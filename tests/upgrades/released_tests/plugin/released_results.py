@@ -3,6 +3,8 @@
 It has a folder of its own, so that the release's tests can import nothing else of this checkout."""
 
 import json
+import ssl
+import sys
 import tarfile
 
 import pytest
@@ -14,6 +16,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Writer(config.option.results))
+    # The CAs of the released tests lack extensions that Python demands since 3.13. The standard
+    # library and urllib3 both read this flag when they create a context.
+    pytest.MonkeyPatch().setattr(ssl, "VERIFY_X509_STRICT", ssl.VERIFY_DEFAULT)
+    if urllib3_ssl := sys.modules.get("urllib3.util.ssl_"):
+        pytest.MonkeyPatch().setattr(urllib3_ssl, "VERIFY_X509_STRICT", 0, raising=False)
     if not hasattr(tarfile, "data_filter"):
         # Debian 12's Python lacks this argument, with which a test unpacks one of our own archives.
         extract = tarfile.TarFile.extractall
