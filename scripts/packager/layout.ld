@@ -7,14 +7,14 @@ SECTIONS {
     *(.text._ZN*rocksdb*OptionTypeInfo*)
     *(.text._ZNSt3__1* .text._ZNKSt3__1*)
   }
-  /* Not needed before the first call of its kind. */
+  /* Not needed before the first call of its kind. The names are in Rust's mangling v0. */
   .text.later : {
-    *(.text._ZN*tonic* .text._ZN2h2* .text._ZN*h2..*)
-    *(.text._ZN*rustls*)
-    *(.text._ZN*keystead_server*admin* .text._ZN*keystead_server*explain* .text._ZN*keystead_admin_api*)
-    *(.text._ZN*keystead_iam* .text._ZN*keystead_api*iam*)
-    *(.text._ZN*keystead_raft*peer* .text._ZN*openraft*replication*)
-    *(.text._ZN*aws_smithy* .text._ZN*aws_sdk* .text._ZN*opentelemetry*)
-    *(.text._ZN*core..fmt..Debug*)
+    *(.text._R*tonic* .text._R*_2h2*)
+    *(.text._R*rustls*)
+    *(.text._R*keystead_server*admin* .text._R*keystead_server*explain* .text._R*keystead_admin_api*)
+    *(.text._R*keystead_iam* .text._R*keystead_api*iam*)
+    *(.text._R*keystead_raft*peer* .text._R*openraft*replication*)
+    *(.text._R*aws_smithy* .text._R*aws_sdk* .text._R*opentelemetry*)
+    *(.text._R*5Debug3fmt*)
   }
 } INSERT AFTER .text;
