@@ -77,7 +77,7 @@ jobs:
         run: |
           micromamba create --yes --override-channels --channel conda-forge --prefix /opt/languages \
             "python=$(<.python-version)" openjdk=25 maven
-          ln --symbolic /opt/languages/bin/{python3,java,javac,mvn} /usr/local/bin
+          ln --symbolic /opt/languages/bin/{python3,java,javac,keytool,mvn} /usr/local/bin
       # No older cache is restored: Cargo never removes what it compiled for other dependencies.
       - if: inputs.saves-cache
         uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0

@@ -35,7 +35,7 @@ need_toolchain() {
 # need_python: ends the script unless python3 is at least the pinned version.
 need_python() {
   python3 -c "import sys; sys.exit(sys.version_info < (${PINNED_PYTHON/./, }))" ||
-    fail "the scripts need Python $PINNED_PYTHON or newer; this is $(python3 --version)"
+    fail "python3 must be Python $PINNED_PYTHON or newer; it is $(python3 --version)"
 }
 
 # pinned_python: prints the path of the pinned Python, or else that of a newer python3. A version manager reads
