@@ -27,12 +27,16 @@ def test_a_peer_follows_a_successor_at_another_address():
         successor = there.add(2, {"cluster": {"learner": True}}).configure()
         successor.start()
         await_endpoints(here, first, successor)
+        # The endpoint of a former member stays for as long as the Region has only one member.
+        learner = there.add(3, {"cluster": {"learner": True}}).configure()
+        learner.start()
+        await_endpoints(here, first, successor, learner)
 
         first.done("cluster", "promote", successor.name)
         successor.lead()
         successor.done("cluster", "remove", first.name)
         first.kill()
-        await_endpoints(here, successor)
-        assert len(exported(here.nodes[0], "--operation", "FollowRegionPeer")) == 2
+        await_endpoints(here, successor, learner)
+        assert len(exported(here.nodes[0], "--operation", "FollowRegionPeer")) == 3
         here.nodes[0].restart()
         replicated(client(here.nodes[0]), client(successor), OTHER_REGION)
