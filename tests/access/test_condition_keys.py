@@ -331,6 +331,9 @@ NEVER_STATED = {
     "kms:grantconstraintsourcearn": "services state it in test_services.py",
 }
 
+# docs/use/enclaves.md states this difference.
+REFUSED = "kms:RecipientAttestationDocumentAgeInSeconds"
+
 
 def documented(service):
     """The condition keys of a service's actions, by AWS's service authorization reference."""
@@ -358,10 +361,18 @@ def test_every_documented_key_of_kms_is_here():
     assert not left
 
 
+def test_a_policy_about_the_age_of_an_attestation_is_refused(node):
+    iam = node.client("iam")
+    document = text_of(policy(allow("kms:*", Condition={"NumericLessThan": {REFUSED: "60"}})))
+    with pytest.raises(iam.exceptions.MalformedPolicyDocumentException, match=REFUSED):
+        iam.create_policy(PolicyName=unique_name("p"), PolicyDocument=document)
+
+
 def test_policies_may_ask_about_every_documented_key(node):
     """In any case of letters."""
     names = {re.sub(r"\$\{\w+\}", "name", key) for key in chain(*map(documented, SERVICES))}
     names |= {"aws:Ec2InstanceSourceVpc", "aws:AssumedRoot", "aws:SourceOrgPaths"}
+    names.remove(REFUSED)
     iam, names = node.client("iam"), sorted(names)
     assert len(names) > 200
     for first in range(0, len(names), 40):
