@@ -171,14 +171,25 @@ installed() {
 hash_of() { cat "$@" | sha256sum | cut -c1-16; }
 
 # python_venv REQUIREMENTS: prints the folder of a virtual environment with exactly these.
-python_venv() { installed "$CACHE/venv-$PINNED_PYTHON-$(hash_of "$1")" "${1#"$ROOT/"}" make_venv "$1"; }
+python_venv() { installed "$CACHE/venv-$PINNED_PYTHON-$(hash_of "$1")" "${1#"$ROOT/"}" make_pinned_venv "$1"; }
 
-make_venv() {
+make_pinned_venv() {
   local python
   python="$(pinned_python)"
-  "$python" -m venv "$2"
-  "$2/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1"
-  "$2/bin/pip" check
+  make_venv "$python" "$@"
+}
+
+# system_python_venv REQUIREMENTS: like python_venv, with the older Python of the distribution.
+system_python_venv() {
+  /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv >&2
+  installed "$CACHE/venv-system-$(hash_of "$1")" "${1#"$ROOT/"}" make_venv /usr/bin/python3 "$1"
+}
+
+# make_venv PYTHON REQUIREMENTS FOLDER
+make_venv() {
+  "$1" -m venv "$3"
+  "$3/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$2"
+  "$3/bin/pip" check
 }
 
 # node_modules FOLDER: prints a copy of FOLDER in which its locked packages are installed.
