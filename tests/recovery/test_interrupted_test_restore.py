@@ -4,7 +4,6 @@ import contextlib
 import functools
 import os
 import pathlib
-import select
 import signal
 import subprocess
 import time
@@ -26,24 +25,28 @@ def children(process):
 
 
 def pause_a_test_restore(node, folder):
-    """Stops a test restore that has begun to write. Returns a descriptor of its process."""
+    """Stops a test restore that has begun to write. Returns the id of its process."""
     deadline = time.monotonic() + SECONDS
     while time.monotonic() < deadline:
         for child in children(node.process):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                descriptor = os.pidfd_open(child)
                 if any(folder.glob("*.rehearsal")):
-                    signal.pidfd_send_signal(descriptor, signal.SIGSTOP)
-                    if not has_ended(descriptor, 0.2) and any(folder.glob("*.rehearsal")):
-                        return descriptor
-                    signal.pidfd_send_signal(descriptor, signal.SIGCONT)
-                os.close(descriptor)
+                    os.kill(child, signal.SIGSTOP)
+                    if not has_ended(child, 0.2) and any(folder.glob("*.rehearsal")):
+                        return child
+                    os.kill(child, signal.SIGCONT)
         time.sleep(0.002)
     raise AssertionError(f"no test restore has begun:\n{node.output()}")
 
 
-def has_ended(descriptor, within_seconds):
-    return bool(select.select([descriptor], [], [], within_seconds)[0])
+def has_ended(pid, within_seconds):
+    deadline = time.monotonic() + within_seconds
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        while b"\nState:\tZ" not in pathlib.Path(f"/proc/{pid}/status").read_bytes():
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(0.01)
+    return True
 
 
 @pytest.mark.parametrize(
@@ -59,9 +62,8 @@ def test_it_ends_with_its_node_and_leaves_nothing_for_good(tmp_path, ending, kee
         node.process.wait(SECONDS)
         assert has_ended(test_restore, 10), "the test restore has outlasted its node"
     finally:
-        with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(test_restore, signal.SIGKILL)
-        os.close(test_restore)
+        if not has_ended(test_restore, 0):
+            os.kill(test_restore, signal.SIGKILL)
 
     [left] = folder.glob("*.rehearsal")
     # Now a new backup is due, so the node does not repeat the interrupted test.

@@ -91,10 +91,12 @@ def _sign(authority, subject, key, extensions, begins, ends):
         # A certificate without a subject is known by its names, which are critical then.
         critical = not isinstance(extension, x509.ExtendedKeyUsage)
         builder = builder.add_extension(extension, critical)
-    # Python verifies strictly, so it demands these two.
-    for identifier in (
-        x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
-        x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key()),
-    ):
-        builder = builder.add_extension(identifier, critical=False)
+    # Python verifies strictly, so it demands both key identifiers.
+    own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+    of_issuer = own
+    if key is not authority.key:
+        of_issuer = authority.certificate.extensions.get_extension_for_class(type(own)).value
+    builder = builder.add_extension(own, critical=False).add_extension(
+        x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(of_issuer), critical=False
+    )
     return builder.sign(authority.key, hashes.SHA256())
