@@ -164,7 +164,7 @@ def test_an_auditor_needs_only_a_reader_and_security_audit(site):
 def test_the_kit_renews_replaces_and_adds(site):
     served = "openssl s_client -connect kms-0.example:9470 </dev/null | openssl x509"
     site.follow(CERTIFICATES, "Renew the certificates")
-    renewed = site.on_laptop("cat renewed/machines/kms-0.example/tls.crt")
+    renewed = site.on_laptop("openssl x509 -in renewed/machines/kms-0.example/tls.crt")
     eventually(lambda: site.on_laptop(served) == renewed)
     site.on_laptop("KEYSTEAD_PROFILE=renewed/admin keystead node status")
 
