@@ -49,8 +49,7 @@ class Authority:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         unlimited = x509.BasicConstraints(ca=True, path_length=None)
-        signs = ("digital_signature", "key_cert_sign", "crl_sign")
-        extensions = [unlimited, x509.KeyUsage(**{use: use in signs for use in KEY_USES})]
+        extensions = [unlimited, _key_usage(["digital_signature", "key_cert_sign", "crl_sign"])]
         self.certificate = _sign(parent or self, self.name, self.key, extensions, -DAY, ends)
 
     @property
@@ -70,10 +69,14 @@ class Authority:
         ]
         extensions = [x509.SubjectAlternativeName(names), x509.ExtendedKeyUsage(uses)]
         if signs:
-            extensions.append(x509.KeyUsage(**{use: use in signs for use in KEY_USES}))
+            extensions.append(_key_usage(signs))
         signed = _sign(self, x509.Name([]), key, extensions, begins, ends)
         private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         return Issued(signed.public_bytes(Encoding.PEM), private)
+
+
+def _key_usage(allowed):
+    return x509.KeyUsage(**{use: use in allowed for use in KEY_USES})
 
 
 def _sign(authority, subject, key, extensions, begins, ends):

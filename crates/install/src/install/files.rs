@@ -9,8 +9,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use keystead_atomic_file::Draft;
 use keystead_config::shared;
 use keystead_types::UnixMillis;
@@ -117,15 +115,7 @@ impl<'a> Plan<'a> {
             && !machine.has_data
         {
             if !machine.config_dir.join(TPM_CREDENTIAL_FILE).exists() {
-                plan.add_secret(
-                    "seal.key",
-                    &Zeroizing::new(
-                        STANDARD
-                            .decode(&member.seal_file.0)
-                            .ok()
-                            .context("the seal in the kit is not base64")?,
-                    ),
-                )?;
+                plan.add_secret("seal.key", &member.decode_seal_file()?)?;
             }
             plan.add_secret("join.secret", member.join_secret.0.as_bytes())?;
         }

@@ -215,12 +215,7 @@ impl Kit {
     }
 
     pub fn seal(&self) -> Result<KitSeal> {
-        let key = Zeroizing::new(
-            STANDARD
-                .decode(&self.member.seal_file.0)
-                .ok()
-                .context("the seal in the kit is not base64")?,
-        );
+        let key = self.member.decode_seal_file()?;
         let seal = Seal::from_key(SealKind::File, Vec::new(), key.as_slice().try_into()?)?;
         Ok(KitSeal { id: seal.id().to_owned(), generated_ms: self.seal_generated_ms })
     }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -69,6 +71,14 @@ pub struct MemberSecrets {
     pub join_secret: Secret,
     pub account: String,
     pub administrator: AccessKey,
+}
+
+impl MemberSecrets {
+    pub fn decode_seal_file(&self) -> Result<Zeroizing<Vec<u8>>> {
+        // The decoder's error would quote a character of the key.
+        let bytes = STANDARD.decode(&self.seal_file.0).ok();
+        bytes.map(Zeroizing::new).context("the seal in the kit is not base64")
+    }
 }
 
 impl Contents for MachineSecrets {

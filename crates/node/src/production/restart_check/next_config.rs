@@ -151,17 +151,17 @@ fn check_directories(config: &Config) -> Result<()> {
     for directory in [&config.data_dir, &config.data_dir.join(SNAPSHOTS_DIR)] {
         check_writable(directory)?;
     }
-    check_access(&lock_file(config), Access::WRITE_OK)?;
+    check_lock_file(&lock_file(config))?;
     // A start takes the directory that has a trail, or else the first that it can create.
-    let mut of_audit = config.audit.directories(&config.data_dir);
-    if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
-        of_audit = vec![with_trail.clone()];
-    }
-    let checked = of_audit.iter().map(|directory| check_writable(directory)).reduce(Result::or);
-    checked.transpose().context("open the audit trail")?;
-    if let Some(with_trail) = of_audit.iter().find(|directory| has_trail(directory)) {
-        Store::check_permissions(with_trail).context("open the audit trail")?;
-    }
+    let of_audit = config.audit.directories(&config.data_dir);
+    let checked = match of_audit.iter().find(|directory| has_trail(directory)) {
+        Some(trail) => check_writable(trail).and_then(|()| Ok(Store::check_permissions(trail)?)),
+        None => {
+            let results = of_audit.iter().map(|directory| check_writable(directory));
+            results.reduce(Result::or).unwrap_or(Ok(()))
+        }
+    };
+    checked.context("open the audit trail")?;
     if let Some(directory) = config.audit.plain_file.as_deref().filter(|path| path.is_dir()) {
         bail!("audit.path must name a file, but {} is a directory", directory.display());
     }
@@ -176,8 +176,8 @@ fn check_directories(config: &Config) -> Result<()> {
 }
 
 /// A missing file passes.
-fn check_access(file: &Path, wanted: Access) -> Result<()> {
-    match access(file, wanted) {
+fn check_lock_file(file: &Path) -> Result<()> {
+    match access(file, Access::WRITE_OK) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
         Err(error) => Err(error).with_context(|| format!("open {}", file.display())),
     }
