@@ -93,6 +93,8 @@ class World:
         self.secrets: dict[bytes, bytes] = {}
         self.damages: list[Damage] = []
         self.diary: list[str] = []
+        self.has_new_timeline = False
+        self.acknowledged_gaps: set[str] = set()
         self.counts: collections.Counter[str] = collections.Counter()
 
     def play_round(self) -> None:
@@ -172,8 +174,33 @@ class World:
             folder = Path(finding["Subject"])
             if self.node_of(finding).is_ready:
                 shutil.move(folder, self.cluster.folder / folder.name)
+        elif condition == "OtherIncarnation":
+            self.join_the_new_timeline()
+        elif condition == "AuditGap":
+            self.acknowledge_gap(finding["Subject"])
         else:
             raise AssertionError(self.describe(f"the operator does not expect {finding}"))
+
+    def join_the_new_timeline(self) -> None:
+        """A recovery without a majority has left the other nodes behind."""
+        assert self.has_new_timeline, self.describe("a false alarm: OtherIncarnation")
+        for node in self.cluster.nodes:
+            if node.is_running and not node.is_ready:
+                node.stop()
+            if not node.is_running:
+                self.recover(node)
+        # The finding ends some time after the last contact with such a node.
+        time.sleep(1)
+
+    def acknowledge_gap(self, gap: str) -> None:
+        assert self.has_new_timeline, self.describe(f"a false alarm: AuditGap {gap}")
+        if gap in self.acknowledged_gaps:
+            # The finding ends when the node next looks for gaps.
+            time.sleep(1)
+            return
+        serving = next(node for node in self.cluster.running if node.is_ready)
+        serving.done("audit", "acknowledge", gap, "--reason", "a recovery")
+        self.acknowledged_gaps.add(gap)
 
     def move_member_certificate_away(self, node: Member) -> None:
         """Leaves the restart to the end of the round."""
@@ -237,6 +264,7 @@ class World:
         self.diary.append(f"recovers {node.name}: {done.stdout}{done.stderr}")
         assert done.returncode == 0, self.describe("the recovery has failed")
         self.counts["recoveries"] += 1
+        self.has_new_timeline |= "with this node as the only member" in done.stdout + done.stderr
 
     def attend_to_silent_members(self) -> None:
         """A node may have met its damage before health did, and has then ended."""

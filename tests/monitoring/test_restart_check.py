@@ -223,6 +223,22 @@ def test_two_damaged_databases_are_saved_and_heal(members):
 
 
 @pytest.mark.slow
+def test_health_leads_to_an_ok_after_one_of_two_damaged_members_has_ended(tmp_path):
+    with members_with_own_files(tmp_path, heals=True) as cluster:
+        world = World(cluster, random.Random(0))
+        world.encrypt_with_new_key()
+        damaged = cluster.followers
+        for node in damaged:
+            flip_bit_in_write_ahead_log(node)
+        world.damages = [damages.Damage(node, "database", "by hand") for node in damaged]
+        damaged[0].kill()
+        world.follow_health_until_ok()
+        assert world.counts["OtherIncarnation"] and world.counts["AuditGap"]
+        world.restart_all()
+        world.judge()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("heals", [True, False])
 def test_damage_among_purged_log_entries_is_found_and_repaired(tmp_path, heals):
     with members_with_own_files(tmp_path, heals=heals) as cluster:
