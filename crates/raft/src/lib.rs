@@ -49,6 +49,8 @@ mod reads;
 mod requests;
 mod root_key_rotation;
 mod runtime;
+#[cfg(test)]
+mod single_node;
 mod snapshot_data;
 mod status;
 #[cfg(test)]

@@ -18,6 +18,8 @@ use crate::proto_codec::ProtoCodec;
 use crate::types::LogId;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many entries at the end of its log a stopping node searches for its last command.
+const MAX_SEARCHED_ENTRIES: usize = 16;
 
 /// What answers at the recorded address of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,15 +32,19 @@ pub enum AddressHolder {
 }
 
 impl Node {
-    /// Whether this node's history has the whole log of a database that was set aside. A confirmation
+    /// Whether this node has applied every command of a database that was set aside. A confirmation
     /// does not prove that for later, because the members may have been rolled back since.
-    pub fn has_whole_log_of(&self, claim: &MemberClaim) -> bool {
-        let history = &self.core.history;
+    ///
+    /// A rolled-back leader can repeat log ids, so the proof is the random id of the last command in
+    /// this node's own log. It is lost when the log is purged. The call reads from the disk.
+    pub fn has_all_commands_of(&self, claim: &MemberClaim) -> bool {
         let Ok((Some(entry), landmarks)) = decode_log_end(claim) else { return false };
+        let Some(last_command) = landmarks.last().filter(|last| last.command_id().is_some()) else {
+            return false;
+        };
         claim.cluster_identity == self.core.cluster_identity
-            && !landmarks.is_empty()
-            && history.includes(entry)
-            && !history.contradicts(landmarks)
+            && self.core.history.includes(entry)
+            && self.core.log.stored_landmark_at(last_command.index()) == Some(*last_command)
     }
 
     /// Judges the claim of a node with a damaged database, and records a confirmation.
@@ -103,13 +109,25 @@ impl Core {
         }
     }
 
-    /// Returns the landmarks for a later claim of this node. The last one is the end of its log.
+    /// Returns the landmarks for a later claim of this node. The last one is the last command in its
+    /// log. If that cannot be found, it is the end of the log, without the id of a command.
     pub(crate) async fn encode_landmarks_of_log(&self) -> Vec<u8> {
         let mut landmarks = self.history.latest();
         if let Some(end) = self.log.last_log_id() {
-            landmarks.extend(self.log.landmark_at(end.index).await);
+            landmarks.push(Landmark::of_log_id(end));
+            landmarks.extend(self.last_command_up_to(end.index).await);
         }
         landmarks.encode()
+    }
+
+    async fn last_command_up_to(&self, end: u64) -> Option<Landmark> {
+        for index in (0..=end).rev().take(MAX_SEARCHED_ENTRIES) {
+            let entry = self.log.landmark_at(index).await?;
+            if entry.command_id().is_some() {
+                return Some(entry);
+            }
+        }
+        None
     }
 }
 
@@ -120,4 +138,56 @@ fn decode_log_end(claim: &MemberClaim) -> io::Result<(Option<LogId>, Vec<Landmar
         return Ok((entry, Vec::new()));
     }
     Ok((entry, Vec::decode(claim.landmarks.clone(), "landmarks")?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::single_node::{start_single_node, tick};
+    use crate::{Member, RocksStore};
+
+    /// Returns what the node would leave behind if it stopped now.
+    async fn claim_of(node: &Node) -> MemberClaim {
+        MemberClaim {
+            cluster_identity: node.core.cluster_identity,
+            node: node.id(),
+            name: String::new(),
+            watermark: node.core.store.read_watermark().unwrap().unwrap(),
+            landmarks: node.core.encode_landmarks_of_log().await,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_repeated_log_id_does_not_prove_a_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_single_node(RocksStore::open(folder.path()).unwrap()).await;
+        for _ in 0..3 {
+            node.propose(tick()).await.unwrap();
+        }
+        let mut claim = claim_of(&node).await;
+        node.propose(tick()).await.unwrap();
+        assert!(node.has_all_commands_of(&claim));
+
+        // The leader has returned to an earlier state, and has put another command in that place.
+        let (end, mut landmarks) = decode_log_end(&claim).unwrap();
+        for landmark in landmarks.iter_mut().filter(|landmark| Some(landmark.log_id) == end) {
+            landmark.proposal = Some([1; 16]);
+        }
+        claim.landmarks = landmarks.encode();
+        assert!(!node.has_all_commands_of(&claim));
+        node.shutdown().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn the_proof_passes_over_entries_without_a_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_single_node(RocksStore::open(folder.path()).unwrap()).await;
+        assert!(!node.has_all_commands_of(&claim_of(&node).await), "no command shows the history");
+        node.propose(tick()).await.unwrap();
+        node.core.raft.add_learner(2, Member::default(), false).await.unwrap();
+        let claim = claim_of(&node).await;
+        node.propose(tick()).await.unwrap();
+        assert!(node.has_all_commands_of(&claim));
+        node.shutdown().await.unwrap();
+    }
 }

@@ -136,6 +136,13 @@ impl LogStore {
         reader.try_get_log_entries(index..=index).await.ok()?.first().map(Landmark::of_entry)
     }
 
+    /// Like [`Self::landmark_at`], for a caller on a thread that may block.
+    pub(crate) fn stored_landmark_at(&self, index: u64) -> Option<Landmark> {
+        let key = log_key(index).to_vec();
+        let value = self.shared.store.get(Column::RaftLog, &key).ok()??;
+        decode_row((key, value)).ok().as_ref().map(Landmark::of_entry)
+    }
+
     /// Returns the first few megabytes of the entries in `[start, end)`, or none if `start` is purged.
     pub(crate) async fn read_chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         LogReader::new(Arc::clone(&self.shared)).limited_get_log_entries(start, end).await

@@ -18,8 +18,8 @@ pub struct MemberClaim {
     pub name: String,
     /// The stored note of what the node has acknowledged. It is empty if that note is lost too.
     pub watermark: Vec<u8>,
-    /// The encoded landmarks with which the log ends. Only a clean stop leaves them. After a rollback,
-    /// the other members may repeat a log id, but not the random id of its command.
+    /// The latest landmarks of the log, encoded, and then its last command. Only a clean stop leaves
+    /// them. After a rollback, the other members may repeat a log id, but not the random id of a command.
     pub landmarks: Vec<u8>,
 }
 

@@ -20,48 +20,23 @@ pub fn has_applied(membership: &StoredMembership, applied_index: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::time::Duration;
 
     use futures::future;
-    use keystead_crypto::keyring::{Keyring, RootKey};
-    use keystead_state::Command;
-    use keystead_state::proto::Tick;
-    use keystead_state::proto::command::Operation;
-    use keystead_types::{ClusterId, Incarnation};
     use tokio::time::Instant;
 
-    use super::*;
-    use crate::{MemStore, Member, Node, NodeMetadata, NodeOptions, SnapshotStore};
-
-    async fn start_single_node() -> Node {
-        let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
-        let metadata = NodeMetadata {
-            cluster_id: ClusterId::new([7; 16]),
-            node_id: NodeId(1),
-            region: "eu-central-1".parse().unwrap(),
-            wrapped_root_keys: Vec::new(),
-            incarnation: Incarnation::FIRST,
-        };
-        let store = Arc::new(MemStore::new());
-        let options =
-            NodeOptions::single_node(metadata, store, SnapshotStore::in_memory(), keyring);
-        let node = Node::start(options).await.unwrap();
-        node.initialise().await.unwrap();
-        node
-    }
+    use crate::single_node::{start_single_node, tick};
+    use crate::{MemStore, Member};
 
     /// A learner may have shown any committed entry to a client.
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
     #[allow(clippy::await_holding_lock, reason = "the lock keeps the leader from applying")]
     async fn a_sole_voter_with_a_learner_reads_all_that_is_committed() {
-        let node = start_single_node().await;
-        let operation = Some(Operation::Tick(Tick {}));
-        let tick = Command { version: 1, operation, ..Command::default() };
-        node.propose(tick.clone()).await.unwrap();
+        let node = start_single_node(MemStore::new()).await;
+        node.propose(tick()).await.unwrap();
         assert!(node.core.view_of_sole_member().is_some(), "a single node needs no round");
         node.core.raft.add_learner(2, Member::default(), false).await.unwrap();
-        let (_, index) = node.propose(tick.clone()).await.unwrap();
+        let (_, index) = node.propose(tick()).await.unwrap();
 
         let pause = node.core.history.lock();
         let reading = async {
@@ -72,7 +47,7 @@ mod tests {
             let resume = async { drop(pause) };
             future::join3(node.core.read_index(deadline), node.barrier(deadline), resume).await
         };
-        let (_, (read_index, view, ())) = future::join(node.propose(tick), reading).await;
+        let (_, (read_index, view, ())) = future::join(node.propose(tick()), reading).await;
         assert_eq!((read_index.unwrap(), view.unwrap().applied_index()), (index + 1, index + 1));
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn data_set_aside(facts: &Facts<'_>) -> Vec<Finding> {
 
 fn is_history_proven(facts: &Facts<'_>, folder: &Path) -> bool {
     let node = facts.served.server.node();
-    read_member_claim("", folder).is_ok_and(|claim| node.has_whole_log_of(&claim))
+    read_member_claim("", folder).is_ok_and(|claim| node.has_all_commands_of(&claim))
 }
 
 fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
@@ -128,7 +128,7 @@ fn set_aside(facts: &Facts<'_>, path: &Path, has_healed: bool) -> Finding {
         return finding(
             "Check the disk for faults. Move the folder to other storage, and keep it.",
         )
-        .with_detail("Nothing proves that the cluster has all keys of that database. Only a node that has stopped cleanly knows its last change for sure.");
+        .with_detail("Nothing proves that the cluster has all keys of that database. Only a node that has stopped cleanly knows its last change for sure, and only the log can show that the cluster has that change.");
     }
     let command = format!("rm -r '{}'", folder.replace('\'', r"'\''"));
     finding("Check the disk for faults, and delete the folder.")

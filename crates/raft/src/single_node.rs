@@ -1,0 +1,32 @@
+//! A single node, for the tests that need its private parts.
+
+use std::sync::Arc;
+
+use keystead_crypto::keyring::{Keyring, RootKey};
+use keystead_state::Command;
+use keystead_state::proto::Tick;
+use keystead_state::proto::command::Operation;
+use keystead_types::{ClusterId, Incarnation, NodeId};
+
+use crate::traits::Store;
+use crate::{Node, NodeMetadata, NodeOptions, SnapshotStore};
+
+pub(crate) async fn start_single_node(store: impl Store + 'static) -> Node {
+    let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
+    let metadata = NodeMetadata {
+        cluster_id: ClusterId::new([7; 16]),
+        node_id: NodeId(1),
+        region: "eu-central-1".parse().unwrap(),
+        wrapped_root_keys: Vec::new(),
+        incarnation: Incarnation::FIRST,
+    };
+    let store = Arc::new(store);
+    let options = NodeOptions::single_node(metadata, store, SnapshotStore::in_memory(), keyring);
+    let node = Node::start(options).await.unwrap();
+    node.initialise().await.unwrap();
+    node
+}
+
+pub(crate) fn tick() -> Command {
+    Command { version: 1, operation: Some(Operation::Tick(Tick {})), ..Command::default() }
+}
