@@ -16,7 +16,7 @@ use rocksdb::{
 
 use super::MemStore;
 use super::rewrite;
-use super::verification::{self, DirectoryId};
+use super::verification::{self, DirectoryId, may_open_lock_file};
 use super::watermark_file::WatermarkFile;
 use crate::advice::RECOVERY_ADVICE;
 use crate::store::rocks_helpers::{cf_handle, io_error};
@@ -299,7 +299,9 @@ fn open_error(path: &Path, error: &rocksdb::Error) -> OpenError {
     let (path, reason) = (path.to_owned(), error.to_string());
     match error.kind() {
         // RocksDB has no specific error code for a lock that is already held.
-        rocksdb::ErrorKind::IOError if reason.contains("/LOCK") => OpenError::InUse(path),
+        rocksdb::ErrorKind::IOError if reason.contains("/LOCK") && may_open_lock_file(&path) => {
+            OpenError::InUse(path)
+        }
         rocksdb::ErrorKind::Corruption => OpenError::Damaged { path, reason },
         _ if has_lost_manifest(&path) || has_lost_current_file(&path).unwrap_or(false) => {
             OpenError::Damaged { path, reason }

@@ -51,6 +51,12 @@ impl DirectoryId {
     }
 }
 
+/// Does not try it, because closing that file would release this process's lock on it.
+pub(super) fn may_open_lock_file(directory: &Path) -> bool {
+    let file = directory.join(LOCK_FILE);
+    file.is_file() && access(&file, Access::READ_OK | Access::WRITE_OK).is_ok()
+}
+
 /// Opens the files in `directory` as a start would, but changes nothing. The result must have every
 /// write that `running` has made so far.
 pub(super) fn open_again(running: &DB, directory: &Path, mut options: Options) -> io::Result<DB> {

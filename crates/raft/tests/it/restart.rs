@@ -112,6 +112,15 @@ async fn a_missing_snapshot_is_rebuilt() {
     node.shutdown().await.unwrap();
 }
 
+#[test]
+fn a_lock_file_that_cannot_be_opened_is_not_blamed_on_another_process() {
+    let folder = TempDir::new().unwrap();
+    // Permissions would not stop a test that runs as root.
+    fs::create_dir(folder.path().join("LOCK")).unwrap();
+    let refused = RocksStore::open(folder.path());
+    assert!(matches!(&refused, Err(OpenError::Io { .. })), "{refused:?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_store_cannot_be_opened_again() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
