@@ -29,10 +29,8 @@ impl FileJwksStore<'_> {
         let sealed =
             self.keyring.encrypt_value(Purpose::StateValue, &associated_data(issuer), document);
         let sealed = sealed.map_err(io::Error::other)?;
-        let new = path.with_extension("new");
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        std::fs::write(&new, sealed)?;
-        std::fs::rename(new, path)
+        keystead_atomic_file::replace(&path, &sealed)
     }
 }
 
