@@ -1,14 +1,12 @@
 """SeaweedFS on loopback. Its S3 gateway is a process of its own, so that a test can end it."""
 
-import contextlib
 import json
-import random
-import socket
 import subprocess
 from pathlib import Path
 
 import botocore.config
 import botocore.exceptions
+from support import ports
 from support.node import REGION, clean_environment, eventually, new_client
 
 HOST = "127.0.0.1"
@@ -16,25 +14,24 @@ SERVERS = ("master", "volume", "filer", "s3")
 ADMINISTRATOR = ("administrator", "administrator-secret")
 
 
-def free_ports():
+def take_ports():
     """Two for each server. By SeaweedFS's convention, gRPC is 10,000 above the HTTP port."""
-    ports = {}
-    with contextlib.ExitStack() as stack:
-        for name in SERVERS:
-            while f"{name}.port" not in ports:
-                port = random.randrange(11_000, 20_000)
-                pair = {f"{name}.port": port, f"{name}.port.grpc": port + 10_000}
-                with contextlib.suppress(OSError):
-                    for number in pair.values():
-                        stack.enter_context(socket.create_server((HOST, number)))
-                    ports |= pair
-    return ports
+    while True:
+        for_grpc = ports.take(len(SERVERS))
+        for_http = [port - 10_000 for port in for_grpc]
+        # Nobody claims ports below that range, and only the owner of a gRPC port derives this one.
+        if for_http[-1] < ports.FIRST_PORT and all(map(ports.is_free, for_http)):
+            break
+    numbers = {}
+    for name, http_port, grpc_port in zip(SERVERS, for_http, for_grpc, strict=True):
+        numbers |= {f"{name}.port": http_port, f"{name}.port.grpc": grpc_port}
+    return numbers
 
 
 class Seaweed:
     def __init__(self, program, folder):
         self.program, self.folder, self.processes = program, folder, {}
-        self.ports = free_ports()
+        self.ports = take_ports()
         self.endpoint = f"http://{HOST}:{self.ports['s3.port']}"
         self.s3 = new_client(
             "s3",
