@@ -167,9 +167,8 @@ class World:
             self.move_member_certificate_away(self.node_of(finding))
         elif condition in CORRECTED_BY_HAND:
             self.correct_what_is_named(finding)
-        elif condition in ("ClockOffset", "ClockAhead", "CertificateExpires"):
-            self.undo([damage for damage in self.damages if damage.kind == "clock"])
-            time.sleep(1)
+        elif condition in ("ClockOffset", "ClockAhead") or finding["Deadline"]:
+            self.correct_clocks(finding)
         elif condition == "DataSetAside":
             folder = Path(finding["Subject"])
             if self.node_of(finding).is_ready:
@@ -180,6 +179,13 @@ class World:
             self.acknowledge_gap(finding["Subject"])
         else:
             raise AssertionError(self.describe(f"the operator does not expect {finding}"))
+
+    def correct_clocks(self, finding: Finding) -> None:
+        """Nothing expires in this short time, unless a clock is ahead."""
+        moved = [damage for damage in self.damages if damage.kind == "clock"]
+        assert moved, self.describe(f"a false alarm: {finding}")
+        self.undo(moved)
+        time.sleep(1)
 
     def join_the_new_timeline(self) -> None:
         """A recovery without a majority has left the other nodes behind."""

@@ -202,6 +202,22 @@ def test_an_edit_that_only_a_start_would_show_is_found(members, mistake):
     assert [mistake in finding["Cause"] for finding in found] == [True]
 
 
+def test_a_fast_clock_is_corrected_before_any_certificate_is_replaced(members):
+    asked = members.leader
+    node = members.followers[0]
+    health.see_none(asked)
+    damages.set_clock(node, 40 * damages.DAY)
+    try:
+        eventually(lambda: health.findings(asked, "CaExpires"), 60, node.last_words)
+        expiries = [finding for finding in health.ask(asked)["Findings"] if finding["Deadline"]]
+    finally:
+        damages.set_clock(node, 0)
+    assert {finding["Condition"] for finding in expiries} == {"CaExpires", "CertificateExpires"}
+    for finding in expiries:
+        assert finding["Next"].startswith(f"First correct the clocks, because {node.name} ")
+    health.see_none(asked)
+
+
 def test_two_damaged_databases_are_saved_and_heal(members):
     asked, deleted, flipped = members.nodes
     world = World(members, random.Random(0))

@@ -73,6 +73,8 @@ impl Answer {
 
     /// Joins the answers of members. The result has each finding once, the gravest first.
     pub fn merge(answers: impl IntoIterator<Item = Self>) -> Self {
+        let mut answers = Vec::from_iter(answers);
+        doubt_deadlines_of_fast_clocks(&mut answers);
         let mut all = Self::default();
         let mut groups = BTreeMap::<_, Vec<Finding>>::new();
         for answer in answers {
@@ -178,9 +180,32 @@ impl Answer {
     }
 }
 
+/// A member whose clock is ahead takes valid certificates for expired. Nobody should replace a CA for
+/// that, so the next step of each of its deadlines begins with the clock.
+fn doubt_deadlines_of_fast_clocks(answers: &mut [Answer]) {
+    let mut times = Vec::from_iter(answers.iter().flat_map(|answer| answer.clocks.values()));
+    times.sort();
+    // Of two middle clocks, the earlier one counts.
+    let Some(&&median) = times.get(times.len().saturating_sub(1) / 2) else { return };
+    for answer in answers {
+        let is_ahead =
+            |(_, time): &(&String, &u64)| time.saturating_sub(median) > MAX_CLOCK_SPREAD_MS;
+        let Some((member, _)) = answer.clocks.iter().find(is_ahead) else { continue };
+        for finding in answer.findings.iter_mut().filter(|finding| finding.deadline.is_some()) {
+            finding.next = format!(
+                "First correct the clocks, because {member} has found this with a clock that is \
+                 ahead of the others. If the finding stays, go on as follows. {}",
+                finding.next
+            );
+            finding.commands.clear();
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Place;
 
     fn of(member: &str, conditions: &[Condition]) -> Answer {
         let findings = conditions.iter().map(|one| Finding::of(*one).found_by(member)).collect();
@@ -227,6 +252,32 @@ mod tests {
         let all = Answer::merge([at("a", 0), late]);
         assert_eq!(all.summary(), "ClockOffset");
         assert!(all.findings[0].cause.contains("b 1970-01-01T01:00:00"), "{all:?}");
+    }
+
+    #[test]
+    fn a_deadline_by_a_fast_clock_leads_to_that_clock_first() {
+        let expiry = Finding::new(Condition::CaExpires, "The CA has expired.", "Replace it.")
+            .with_deadline(UnixMillis(0), UnixMillis(0))
+            .with_command(Place::Kit, "replace");
+        let doubted_members = |days: &[u64]| {
+            let answer = |(member, day): (&str, &u64)| Answer {
+                findings: vec![expiry.clone().found_by(member)],
+                clocks: BTreeMap::from([(member.to_owned(), day * UnixMillis::DAY_MS)]),
+                ..of(member, &[])
+            };
+            let all = Answer::merge(["a", "b", "c"].into_iter().zip(days).map(answer));
+            assert_eq!(all.status(), Status::Critical);
+            let doubted = all.findings.into_iter().filter(|finding| {
+                finding.next.starts_with("First correct the clocks")
+                    && finding.next.ends_with("Replace it.")
+                    && finding.commands.is_empty()
+            });
+            Vec::from_iter(doubted.filter_map(|finding| finding.member))
+        };
+        assert_eq!(doubted_members(&[1, 41, 1]), ["b"]);
+        assert_eq!(doubted_members(&[41, 1]), ["a"]);
+        assert!(doubted_members(&[41, 1, 41]).is_empty(), "a slow clock excuses no deadline");
+        assert!(doubted_members(&[41]).is_empty());
     }
 
     #[test]

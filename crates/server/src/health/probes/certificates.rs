@@ -51,6 +51,7 @@ fn certificate_expires(one: &Validity, prepared_host: Option<String>, now: UnixM
 fn expires(condition: Condition, one: &Validity, next: &str, now: UnixMillis) -> Finding {
     let subject = format!("{} in {}", one.subject, one.file.display());
     let tense = if one.expires < now { "expired at" } else { "is valid until" };
-    let cause = format!("The certificate {subject} {tense} {}.", one.expires);
+    // A certificate may have its names only in an extension.
+    let cause = format!("The certificate {} {tense} {}.", subject.trim_start(), one.expires);
     Finding::new(condition, cause, next).with_subject(subject).with_deadline(one.expires, now)
 }
