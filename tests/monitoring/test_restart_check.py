@@ -319,6 +319,19 @@ def test_the_only_node_can_be_saved_after_its_data_directory_was_deleted():
         assert node.start().client().describe_key(KeyId=key)["KeyMetadata"]["Enabled"]
 
 
+def test_a_missing_data_directory_is_not_taken_for_a_lack_of_space(members):
+    asked = members.leader
+    node = members.followers[0]
+    moved = node.data.rename(node.folder / "moved")
+    try:
+        eventually(lambda: health.findings(asked, "DiskFull"), 60, node.last_words)
+        [finding] = health.findings(asked, "DiskFull")
+    finally:
+        moved.rename(node.data)
+    assert str(node.data) in finding["Cause"] and "DatabaseDamaged" in finding["Next"]
+    health.see_none(asked)
+
+
 @pytest.mark.slow
 def test_no_restart_is_advised_while_the_other_voters_are_no_majority():
     with running({"cluster": {"heal": True}}) as cluster:

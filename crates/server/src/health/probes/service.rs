@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keystead_health::{Condition, Finding, Place, ServiceState};
-use keystead_raft::{ForkCause, MemberStatus, Verdict};
+use keystead_raft::{DiskSpace, ForkCause, MemberStatus, Verdict};
 use keystead_state::ClockLeap;
 
 use crate::health::facts::{Facts, privileged};
@@ -114,8 +114,21 @@ fn describe(facts: &Facts<'_>, condition: Condition, reason: &str) -> Finding {
         Condition::ClockAhead => {
             found.with_command(Place::Member, privileged("keystead cluster reset-time"))
         }
+        Condition::DiskFull => unmeasurable_disk(facts).unwrap_or(found),
         _ => found,
     }
+}
+
+/// A disk that cannot be measured counts as full, but more space would not help.
+fn unmeasurable_disk(facts: &Facts<'_>) -> Option<Finding> {
+    let data_dir = facts.served.maintenance.data_dir.as_deref()?;
+    let error = DiskSpace::of_dir(data_dir).err()?;
+    let cause = format!(
+        "The node takes no changes, because it cannot measure the free space in {}: {error}.",
+        data_dir.display()
+    );
+    let next = "Do not stop the node. Take the next step of DatabaseDamaged first.";
+    Some(Finding::new(Condition::DiskFull, cause, next))
 }
 
 fn sealed_voters(facts: &Facts<'_>) -> Vec<String> {
