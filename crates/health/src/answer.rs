@@ -1,7 +1,7 @@
 //! The health of a whole cluster, made of the answers of its members.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_types::UnixMillis;
 use serde::{Deserialize, Serialize};
@@ -74,7 +74,7 @@ impl Answer {
     /// Joins the answers of members. The result has each finding once, the gravest first.
     pub fn merge(answers: impl IntoIterator<Item = Self>) -> Self {
         let mut answers = Vec::from_iter(answers);
-        doubt_deadlines_of_fast_clocks(&mut answers);
+        doubt_expiries_of_fast_clocks(&mut answers);
         let mut all = Self::default();
         let mut groups = BTreeMap::<_, Vec<Finding>>::new();
         for answer in answers {
@@ -181,17 +181,23 @@ impl Answer {
 }
 
 /// A member whose clock is ahead takes valid certificates for expired. Nobody should replace a CA for
-/// that, so the next step of each of its deadlines begins with the clock.
-fn doubt_deadlines_of_fast_clocks(answers: &mut [Answer]) {
+/// that, so the next step begins with the clocks. If another member finds the same, its finding counts.
+fn doubt_expiries_of_fast_clocks(answers: &mut [Answer]) {
     let mut times = Vec::from_iter(answers.iter().flat_map(|answer| answer.clocks.values()));
     times.sort();
     // Of two middle clocks, the earlier one counts.
     let Some(&&median) = times.get(times.len().saturating_sub(1) / 2) else { return };
-    for answer in answers {
-        let is_ahead =
-            |(_, time): &(&String, &u64)| time.saturating_sub(median) > MAX_CLOCK_SPREAD_MS;
-        let Some((member, _)) = answer.clocks.iter().find(is_ahead) else { continue };
-        for finding in answer.findings.iter_mut().filter(|finding| finding.deadline.is_some()) {
+    let is_ahead = |time: &u64| time.saturating_sub(median) > MAX_CLOCK_SPREAD_MS;
+    let (fast, others): (Vec<_>, Vec<_>) =
+        answers.iter_mut().partition(|answer| answer.clocks.values().any(is_ahead));
+    let confirmed = others.iter().flat_map(|answer| &answer.findings).map(Finding::identity);
+    let confirmed = BTreeSet::from_iter(confirmed);
+    for answer in fast {
+        let member = answer.asked.join(", ");
+        answer
+            .findings
+            .retain(|finding| !finding.is_expiry() || !confirmed.contains(&finding.identity()));
+        for finding in answer.findings.iter_mut().filter(|finding| finding.is_expiry()) {
             finding.next = format!(
                 "First correct the clocks, because {member} has found this with a clock that is \
                  ahead of the others. If the finding stays, go on as follows. {}",
@@ -254,30 +260,45 @@ mod tests {
         assert!(all.findings[0].cause.contains("b 1970-01-01T01:00:00"), "{all:?}");
     }
 
-    #[test]
-    fn a_deadline_by_a_fast_clock_leads_to_that_clock_first() {
-        let expiry = Finding::new(Condition::CaExpires, "The CA has expired.", "Replace it.")
-            .with_deadline(UnixMillis(0), UnixMillis(0))
-            .with_command(Place::Kit, "replace");
-        let doubted_members = |days: &[u64]| {
-            let answer = |(member, day): (&str, &u64)| Answer {
-                findings: vec![expiry.clone().found_by(member)],
-                clocks: BTreeMap::from([(member.to_owned(), day * UnixMillis::DAY_MS)]),
+    /// Merges the answers of members that all find the condition, each with its clock on another day.
+    fn found_on_days(condition: Condition, days: &[u64]) -> Vec<Finding> {
+        let answer = |(member, day): (&str, &u64)| {
+            let now = UnixMillis(day * UnixMillis::DAY_MS);
+            let finding = Finding::new(condition, "It ends.", "Replace it.")
+                .with_deadline(UnixMillis(30 * UnixMillis::DAY_MS), now)
+                .with_command(Place::Kit, "replace");
+            Answer {
+                findings: vec![finding.found_by(member)],
+                clocks: BTreeMap::from([(member.to_owned(), now.0)]),
                 ..of(member, &[])
-            };
-            let all = Answer::merge(["a", "b", "c"].into_iter().zip(days).map(answer));
-            assert_eq!(all.status(), Status::Critical);
-            let doubted = all.findings.into_iter().filter(|finding| {
+            }
+        };
+        let mut all = Answer::merge(["a", "b", "c"].into_iter().zip(days).map(answer));
+        all.findings.retain(|finding| finding.is(condition));
+        all.findings
+    }
+
+    #[test]
+    fn an_expiry_by_a_fast_clock_leads_to_the_clocks_first() {
+        let doubted_members = |condition, days: &[u64]| {
+            let doubted = found_on_days(condition, days).into_iter().filter(|finding| {
                 finding.next.starts_with("First correct the clocks")
                     && finding.next.ends_with("Replace it.")
                     && finding.commands.is_empty()
             });
             Vec::from_iter(doubted.filter_map(|finding| finding.member))
         };
-        assert_eq!(doubted_members(&[1, 41, 1]), ["b"]);
-        assert_eq!(doubted_members(&[41, 1]), ["a"]);
-        assert!(doubted_members(&[41, 1, 41]).is_empty(), "a slow clock excuses no deadline");
-        assert!(doubted_members(&[41]).is_empty());
+        assert_eq!(doubted_members(Condition::CaExpires, &[1, 41, 1]), ["b"]);
+        assert_eq!(doubted_members(Condition::CaExpires, &[41, 1]), ["a"]);
+        assert!(doubted_members(Condition::CaExpires, &[41, 1, 41]).is_empty());
+        assert!(doubted_members(Condition::CaExpires, &[41]).is_empty());
+        assert!(doubted_members(Condition::DiskFillsUp, &[1, 41, 1]).is_empty());
+    }
+
+    #[test]
+    fn an_expiry_that_all_members_find_is_judged_by_the_right_clocks() {
+        let [finding] = found_on_days(Condition::KitCaExpires, &[1, 41, 1]).try_into().unwrap();
+        assert_eq!((finding.severity, finding.commands.len()), (Severity::Warning, 1));
     }
 
     #[test]

@@ -171,6 +171,21 @@ impl Finding {
         self.known_condition().map_or(Scope::Cluster, Condition::scope)
     }
 
+    /// Whether the finding compares a fixed date with the clock of the member that has found it.
+    pub(crate) fn is_expiry(&self) -> bool {
+        matches!(
+            self.known_condition(),
+            Some(
+                Condition::CertificateExpires
+                    | Condition::CaExpires
+                    | Condition::KitCaExpires
+                    | Condition::OperatorCertificateExpires
+                    | Condition::KeyMaterialExpires
+                    | Condition::KmipCertificateExpires
+            )
+        )
+    }
+
     pub(crate) fn identity(&self) -> Identity {
         (self.condition.clone(), self.member.clone(), self.subject.clone())
     }
