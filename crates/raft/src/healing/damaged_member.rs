@@ -44,6 +44,7 @@ impl Node {
         };
         claim.cluster_identity == self.core.cluster_identity
             && self.core.history.includes(entry)
+            && !self.core.history.contradicts(landmarks.iter().copied())
             && self.core.log.stored_landmark_at(last_command.index()) == Some(*last_command)
     }
 
@@ -114,7 +115,10 @@ impl Core {
     pub(crate) async fn encode_landmarks_of_log(&self) -> Vec<u8> {
         let mut landmarks = self.history.latest();
         if let Some(end) = self.log.last_log_id() {
-            landmarks.push(Landmark::of_log_id(end));
+            // If the log is purged to its end, only the history has the id of that entry's command.
+            if landmarks.last().is_none_or(|applied| applied.log_id != end) {
+                landmarks.push(Landmark::of_log_id(end));
+            }
             landmarks.extend(self.last_command_up_to(end.index).await);
         }
         landmarks.encode()

@@ -158,7 +158,7 @@ impl LogStore {
         self.shared.version.load(Ordering::SeqCst)
     }
 
-    /// Syncs what was written, ends the flusher's thread, and notes that the log ends with `landmarks`.
+    /// Syncs what was written, ends the flusher's thread, and stores `landmarks` with the log's end.
     pub(crate) fn stop(&self, landmarks: &[u8]) {
         self.shared.flusher.stop();
         if self.shared.health.check().is_ok() {

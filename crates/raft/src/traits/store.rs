@@ -129,8 +129,8 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
-    /// Notes that the stored watermark is final: it names the end of the log with these landmarks, and
-    /// the node writes nothing more. `None` durably removes that note.
+    /// Notes that the stored watermark is final: it names the end of the log, and the node writes nothing
+    /// more. The note keeps the log's landmarks. `None` durably removes it.
     fn set_watermark_final(&self, _landmarks: Option<&[u8]>) -> io::Result<()> {
         Ok(())
     }
