@@ -19,7 +19,7 @@ def take_ports():
     while True:
         for_grpc = ports.take(len(SERVERS))
         for_http = [port - 10_000 for port in for_grpc]
-        # Nobody claims ports below that range, and only the owner of a gRPC port derives this one.
+        # `ports.take` gives out no lower port, so the claim of a gRPC port covers its HTTP port.
         if for_http[-1] < ports.FIRST_PORT and all(map(ports.is_free, for_http)):
             break
     numbers = {}
