@@ -55,9 +55,9 @@ conditions! {
             `keystead node status` and the page /readyz show whether it still applies.";
     /// A member does not answer, so the cluster tolerates fewer failures.
     MemberUnreachable: Warning, Member, "docs/recover/node-down.md", "KeysteadMemberUnreachable"
-        => "Run `keystead diagnose` on its machine, and start or unseal it. If it serves, check \
-            the network between the members. If it will not return, replace the machine, or run \
-            `keystead cluster remove`. Restart no other member meanwhile.";
+        => "Run `keystead diagnose` on its machine, and start or unseal it. If it runs, compare \
+            the clocks of the members, and check the network between them. If it will not return, \
+            replace the machine, or run `keystead cluster remove`. Restart no other member meanwhile.";
     /// No seal of the node's configuration would open it after a restart.
     SealLost: Critical, Member, "docs/recover/node-down.md#a-node-is-sealed", "KeysteadSealLost"
         => "Do not restart it. Restore its seal file, its token or its other KMS, or add a seal; \

@@ -53,5 +53,13 @@ fn expires(condition: Condition, one: &Validity, next: &str, now: UnixMillis) ->
     let tense = if one.expires < now { "expired at" } else { "is valid until" };
     // A certificate may have its names only in an extension.
     let cause = format!("The certificate {} {tense} {}.", subject.trim_start(), one.expires);
-    Finding::new(condition, cause, next).with_subject(subject).with_deadline(one.expires, now)
+    let finding =
+        Finding::new(condition, cause, next).with_subject(subject).with_deadline(one.expires, now);
+    if one.expires >= now {
+        return finding;
+    }
+    // A clock that is far ahead also cuts the node off from the members that could contradict it.
+    finding.with_detail(format!(
+        "The node's clock says {now}. If that is wrong, correct the clock, and replace nothing."
+    ))
 }

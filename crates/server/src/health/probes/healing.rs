@@ -25,8 +25,9 @@ pub(super) fn waits(readiness: &Readiness) -> Option<Finding> {
 fn next_step(obstacle: HealingObstacle) -> &'static str {
     match obstacle {
         HealingObstacle::NoAnswer | HealingObstacle::Unnamed | HealingObstacle::NoQuorum => {
-            "Start the members that are down. If they run, check the network and cluster.seeds. If \
-             that does not help, stop this node, keep every data directory, and run `keystead recover`."
+            "Start the members that are down. If they run, compare the clocks, and check the network \
+             and cluster.seeds. If that does not help, stop this node, keep every data directory, \
+             and run `keystead recover`."
         }
         HealingObstacle::WrongJoinSecret => {
             "Copy the join secret from a member to this machine, and restart this node."
