@@ -7,25 +7,26 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_background::{EssentialTask, Next, Periodic, TaskHandle, every, repeat};
 use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::blocking::run_maybe_blocking;
 use crate::election::quorum_loss::pause_without_quorum;
 use crate::node_core::Core;
 use crate::proposal_queue::WaitingProposals;
 use crate::reads::barrier::{ReadIndexRound, ViewRound};
 use crate::reads::rounds::RoundRunner;
+use crate::snapshot_schedule::keep_snapshot;
 use crate::timings::Timings;
 
 /// How long requests wait for a leader. Once there has been none for this long, they fail at once.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a diverged or disk-full node waits for another leader before it stands for election.
+/// How long a node that avoids leading waits for another leader before it stands for election.
 const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// An error is logged if the replicated clock is this far ahead of all voters' clocks. That happens
 /// after wrong clocks are corrected, because only an operator sets the replicated clock back.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
-const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long changed rows may wait. This bounds what a node applies again after a crash.
 const ROW_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,6 +35,7 @@ const ROW_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn spawn(
     core: &Arc<Core>,
     proposals: WaitingProposals,
+    failed_snapshot_sends: watch::Receiver<u64>,
     timings: &Timings,
 ) -> Vec<TaskHandle> {
     let clock = || Arc::clone(&core.clock);
@@ -63,7 +65,10 @@ pub(crate) fn spawn(
         ),
         spawn(EssentialTask::LeaderLog, Box::pin(log_leader_changes(core()))),
         spawn(EssentialTask::RowWriter, repeat(RowWriter { core: core() })),
-        spawn(EssentialTask::Snapshots, Box::pin(make_snapshots(core(), timings.clone()))),
+        spawn(
+            EssentialTask::Snapshots,
+            Box::pin(keep_snapshot(core(), failed_snapshot_sends, timings.clone())),
+        ),
         spawn(EssentialTask::RollbackDetection, Box::pin(run_rollback_detection(core()))),
         spawn(EssentialTask::StateComparison, Box::pin(core().compare_states_forever())),
         spawn(EssentialTask::HistoryComparison, Box::pin(core().compare_histories_forever())),
@@ -100,18 +105,22 @@ impl Periodic for ClockComparison {
     }
 }
 
-/// A node with a full disk or a diverged state cannot propose, so it avoids leading. It still leads
-/// if no other member can: without a leader, reads would fail too, and a member with a shorter log
-/// would never catch up.
+/// A node with a full disk or a diverged state cannot propose, and one with an unreadable log cannot
+/// help a member to catch up. So they avoid leading. They still lead if no other member can: without a
+/// leader, reads would fail too, and a member with a shorter log would never catch up.
 async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
     sleep(DISK_CHECK_INTERVAL).await;
     every(DISK_CHECK_INTERVAL, || async {
-        let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
+        let cannot_propose =
+            core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
+        let unfit = cannot_propose || core.log.read_failure().is_some();
         let delay = UNHEALTHY_ELECTION_DELAY + core.election_grace.extra_election_time();
         let may_lead = !unfit || core.is_leader() || core.is_leader_silent_for(delay).await;
         core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_verified());
-        if unfit {
+        if cannot_propose {
             core.transfer_to_healthier_member().await;
+        } else if unfit {
+            core.transfer_to_member_with_readable_log().await;
         }
     })
     .await;
@@ -151,35 +160,4 @@ async fn log_leader_changes(core: Arc<Core>) {
 async fn run_rollback_detection(core: Arc<Core>) {
     core.wait_for_rollback_check().await;
     core.broadcast_acks().await;
-}
-
-/// Replaces a damaged snapshot from an earlier run. Then builds a snapshot whenever enough entries
-/// were applied since the last one. A snapshot writes the whole state, so a large state gets fewer
-/// snapshots, which keeps the cost per entry constant.
-async fn make_snapshots(core: Arc<Core>, timings: Timings) {
-    let snapshots = Arc::clone(&core.snapshots);
-    let verifying = run_maybe_blocking(snapshots.is_blocking(), move || Ok(snapshots.is_damaged()));
-    if verifying.await.unwrap_or_default() && !trigger_snapshot(&core).await {
-        return;
-    }
-    let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
-    loop {
-        let view = core.view_publisher.wait_for(last + timings.snapshot_threshold).await;
-        let rows = view.approx_row_count() as u64;
-        let enough = timings.snapshot_threshold.max(rows / timings.snapshot_rows_per_entry);
-        drop(view);
-        last = core.view_publisher.wait_for(last + enough).await.applied_index();
-        if !trigger_snapshot(&core).await {
-            return;
-        }
-    }
-}
-
-/// Returns false if the node has stopped.
-async fn trigger_snapshot(core: &Core) -> bool {
-    // Wait for disk space, because a failure to write the snapshot would stop the node.
-    while core.disk.is_full(core.clock.monotonic()) {
-        sleep(DISK_CHECK_INTERVAL).await;
-    }
-    core.raft.trigger().snapshot().await.is_ok()
 }

@@ -15,6 +15,16 @@ impl Node {
         Box::pin(async move { spawn_blocking(move || store.check_files_exist()).await? })
     }
 
+    /// Fails, until the next start, if this node could not read log entries for another member.
+    pub fn check_log_was_readable(&self) -> io::Result<()> {
+        match self.core.log.read_failure() {
+            Some(reason) => {
+                Err(io::Error::other(format!("a read of its log has failed: {reason}")))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Reads the database from the disk, at a low priority, and compares it with its checksums.
     pub fn verify_files(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {

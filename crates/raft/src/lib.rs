@@ -52,6 +52,7 @@ mod runtime;
 #[cfg(test)]
 mod single_node;
 mod snapshot_data;
+mod snapshot_schedule;
 mod status;
 #[cfg(test)]
 mod storage_suite;

@@ -17,6 +17,7 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
+use tokio::sync::watch;
 
 use crate::election::election_grace::{ElectionGrace, MAX_GRACE_PERIOD, denied_pre_vote};
 use crate::history::divergence::Divergence;
@@ -39,6 +40,8 @@ pub(crate) struct NetworkFactory {
     pub(crate) membership: WatchedMembership,
     pub(crate) election_grace: Arc<ElectionGrace>,
     pub(crate) is_leader_paused: Arc<AtomicBool>,
+    /// Gets the id of each member to which a snapshot could not be sent.
+    pub(crate) failed_snapshot_sends: watch::Sender<u64>,
 }
 
 impl NetworkFactory {
@@ -171,7 +174,12 @@ impl RaftNetworkV2<TypeConfig> for Client {
             return Err(NoAnswer("this node has diverged and sends no snapshot".to_owned()).into());
         }
         self.ensure_not_paused()?;
-        self.peer().send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
+        let sent =
+            self.peer().send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await;
+        if sent.is_err() {
+            self.factory.failed_snapshot_sends.send_replace(self.target);
+        }
+        sent
     }
 
     /// Retries an unresponsive peer quickly. Openraft's default waits one second before each

@@ -17,7 +17,7 @@ use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::advice::{advise_if_damaged, is_damage};
@@ -141,6 +141,7 @@ impl Node {
             let membership = WatchedMembership::default();
             let peers = Arc::new(PeerCache::new(Arc::clone(&transport)));
             let is_leader_paused = Arc::default();
+            let failed_snapshot_sends = watch::Sender::default();
             let network = NetworkFactory {
                 transport: Arc::clone(&transport),
                 peers: Arc::clone(&peers),
@@ -148,6 +149,7 @@ impl Node {
                 membership: Arc::clone(&membership),
                 election_grace: Arc::clone(&election_grace),
                 is_leader_paused: Arc::clone(&is_leader_paused),
+                failed_snapshot_sends: failed_snapshot_sends.clone(),
             };
             let starting =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine);
@@ -212,7 +214,12 @@ impl Node {
                 member_service: OnceLock::new(),
                 health_service: OnceLock::new(),
             });
-            let tasks = background::spawn(&core, waiting_proposals, &options.timings);
+            let tasks = background::spawn(
+                &core,
+                waiting_proposals,
+                failed_snapshot_sends.subscribe(),
+                &options.timings,
+            );
             let read_consistency = options.read_consistency;
             let state_machine_stop_signal = Mutex::new(Some(ended));
             Ok(Self { core, transport, read_consistency, tasks, state_machine_stop_signal })

@@ -135,6 +135,8 @@ pub struct MemberInfo {
     pub is_short_of_space: bool,
     /// Whether the member has found that its state differs from the majority's.
     pub has_diverged: bool,
+    /// Whether the member, as the leader, has failed to read log entries for another member.
+    pub has_unreadable_log: bool,
     /// How far the member's TLS connections have followed CA rotations, as a step counter.
     pub ca_rotation_step: u64,
 }

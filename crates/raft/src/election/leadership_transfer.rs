@@ -121,6 +121,28 @@ impl Core {
         }
     }
 
+    /// Transfers the leadership to a voter that can send the entries which this node cannot read. The
+    /// voter that lacks those entries is no choice, because a transfer to it would only block changes.
+    pub(crate) async fn transfer_to_member_with_readable_log(&self) {
+        if !self.is_leader() {
+            return;
+        }
+        let applied = self.view_publisher.view().applied_index();
+        for id in self.other_live_voters() {
+            let is_fit = self.ask_for_health(id).await.is_some_and(|info| {
+                !info.has_unreadable_log && !info.has_diverged && !info.is_short_of_space
+            });
+            if !is_fit || self.matched_index(id) < Some(applied) {
+                continue;
+            }
+            match self.transfer_leadership_to(Some(id)).await {
+                Ok(_) => tracing::warn!(node = %id, "transferred leadership: this log is damaged"),
+                Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
+            }
+            return;
+        }
+    }
+
     /// Returns the voter with the longest log that answers now. Its last heartbeats would hide that
     /// it has just stopped.
     async fn choose_successor(&self) -> Result<NodeId, MembershipChangeError> {

@@ -13,8 +13,8 @@ mod reader;
 
 use std::io;
 use std::ops::{Bound, RangeInclusive};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use openraft::storage::RaftLogStorage;
 use openraft::{LogState, RaftLogReader};
@@ -58,6 +58,7 @@ struct Shared {
     /// The vote, for readers that must not wait for `state`, which is locked during writes.
     vote: Mutex<Option<Vote>>,
     version: AtomicU64,
+    read_failure: OnceLock<String>,
 }
 
 /// An in-memory copy of the log's metadata and its tail.
@@ -116,6 +117,7 @@ impl LogStore {
             state: Mutex::new(state),
             vote,
             version,
+            read_failure: OnceLock::new(),
         };
         Ok(Self { shared: Arc::new(shared) })
     }
@@ -145,7 +147,12 @@ impl LogStore {
 
     /// Returns the first few megabytes of the entries in `[start, end)`, or none if `start` is purged.
     pub(crate) async fn read_chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        LogReader::new(Arc::clone(&self.shared)).limited_get_log_entries(start, end).await
+        LogReader::new(Arc::clone(&self.shared)).read_chunk(start, end).await
+    }
+
+    /// Returns why this node, as the leader, once could not read entries for another member.
+    pub(crate) fn read_failure(&self) -> Option<&str> {
+        self.shared.read_failure.get().map(String::as_str)
     }
 
     /// Returns the vote. It changes before this node grants a later one, or follows a later leader.

@@ -4,9 +4,11 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::RaftLogReader;
+use tokio::time::sleep;
 
 use super::cache::entry_bytes;
 use super::{Shared, damaged_log_error, decode_row, log_key};
@@ -16,6 +18,8 @@ use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of one chunk of entries. A chunk must fit easily into one message to a peer.
 const MAX_READ_BYTES: usize = 2 << 20;
+/// Openraft would repeat a read that returns nothing a hundred times a second.
+const FAILED_READ_DELAY: Duration = Duration::from_millis(500);
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
 #[derive(Clone)]
@@ -26,6 +30,14 @@ pub(crate) struct LogReader {
 impl LogReader {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
+    }
+
+    /// Returns nothing if the entry `start` is purged. Replication would send later entries as if
+    /// they began at `start`, and the gap would stop the follower.
+    pub(super) async fn read_chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        let entries = self.read(start, end, MAX_READ_BYTES).await?;
+        let begins_at_start = entries.first().is_some_and(|first| first.log_id.index == start);
+        Ok(if begins_at_start { entries } else { Vec::new() })
     }
 
     /// Returns the existing entries in `[start, end)`, up to `max_bytes` in total. The first entry
@@ -79,12 +91,19 @@ impl RaftLogReader<TypeConfig> for LogReader {
         Ok(self.shared.lock().vote)
     }
 
-    /// Returns nothing if the entry `start` is purged. Replication would send later entries as if
-    /// they began at `start`, and the gap would stop the follower.
+    /// Only replication calls this, and an error would stop the leader. Its state in memory is intact,
+    /// and the quorum may need its vote. So it sends nothing, notes the failure, and hands over.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let entries = self.read(start, end, MAX_READ_BYTES).await?;
-        let begins_at_start = entries.first().is_some_and(|first| first.log_id.index == start);
-        Ok(if begins_at_start { entries } else { Vec::new() })
+        let error = match self.read_chunk(start, end).await {
+            Ok(entries) => return Ok(entries),
+            Err(error) => error,
+        };
+        self.shared.health.check()?;
+        if self.shared.read_failure.set(error.to_string()).is_ok() {
+            tracing::error!(%error, "this leader cannot read log entries that a member needs");
+        }
+        sleep(FAILED_READ_DELAY).await;
+        Ok(Vec::new())
     }
 
     /// Reads in chunks, because after a restart the range may cover most of the log.

@@ -21,6 +21,7 @@ impl Core {
             max_cluster_version: self.max_cluster_version,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
             has_diverged: self.divergence.has_diverged(),
+            has_unreadable_log: self.log.read_failure().is_some(),
             ca_rotation_step: self.ca_rotation_step.load(Ordering::Relaxed),
         }
     }

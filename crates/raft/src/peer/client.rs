@@ -277,6 +277,7 @@ impl Peer for GrpcPeer {
             is_short_of_space,
             authority,
             has_diverged,
+            has_unreadable_log,
             software,
             commit,
         } = answer;
@@ -286,6 +287,7 @@ impl Peer for GrpcPeer {
             max_cluster_version: version,
             is_short_of_space,
             has_diverged,
+            has_unreadable_log,
             ca_rotation_step: authority,
         })
     }

@@ -112,6 +112,7 @@ impl PeerService {
                     max_cluster_version: version,
                     is_short_of_space,
                     has_diverged,
+                    has_unreadable_log,
                     ca_rotation_step: authority,
                 } = self.inbox.member_info();
                 let info = proto::UnderstandsResponse {
@@ -121,6 +122,7 @@ impl PeerService {
                     is_short_of_space,
                     authority,
                     has_diverged,
+                    has_unreadable_log,
                 };
                 Ok(Told::Understands(info))
             }

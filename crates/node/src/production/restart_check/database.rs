@@ -30,8 +30,9 @@ impl DatabaseCheck {
         }
     }
 
-    pub(super) async fn check_presence(&self, node: &Node) -> Option<Finding> {
-        let error = node.check_files_exist().await.err()?;
+    /// Reports the damage that shows without reading a file.
+    pub(super) async fn check_quickly(&self, node: &Node) -> Option<Finding> {
+        let error = node.check_files_exist().await.and(node.check_log_was_readable()).err()?;
         Some(self.describe(node, &error).await)
     }
 

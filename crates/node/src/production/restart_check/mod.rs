@@ -157,7 +157,7 @@ fn redacted(error: &anyhow::Error) -> String {
 impl RestartCheck for NodeRestartCheck {
     fn quick(&self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
-            let mut found = Vec::from_iter(self.database.check_presence(self.server.node()).await);
+            let mut found = Vec::from_iter(self.database.check_quickly(self.server.node()).await);
             match self.read_settled_next_start().await {
                 Ok(next) => found.extend(self.check_readable_setup(&next).await),
                 Err(error) => found.push(self.describe_failure(&error).await),

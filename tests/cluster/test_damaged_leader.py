@@ -1,0 +1,85 @@
+"""A member heals although the leader cannot read what that member needs to catch up."""
+
+import pytest
+from cluster.test_healing import HEAL, await_version_13, await_voters, new_key, zero_manifest
+from support import health
+from support.cluster import SETTLE_SECONDS, running
+from support.node import eventually
+
+
+def overwrite(path, position):
+    with path.open("r+b") as file:
+        file.seek(position)
+        file.write(b"damage" * 8)
+
+
+def damage_log_of(node):
+    """Spares the tables of the state, because a node stops if it cannot change those."""
+    # Each table has the name of its column family.
+    tables = [table for table in node.data.glob("db/*.sst") if b"raft_log" in table.read_bytes()]
+    assert tables
+    for table in tables:
+        overwrite(table, 200)
+
+
+def move_logs_into_tables(cluster):
+    """A start does that, and the node then has only later entries in its memory."""
+    cluster.stop()
+    cluster.start()
+
+
+def test_a_leader_with_a_damaged_log_hands_over_and_keeps_its_vote():
+    with running({"cluster": HEAL}) as cluster:
+        await_version_13(cluster)
+        key = new_key(cluster.leader)
+        move_logs_into_tables(cluster)
+        leader = cluster.await_leader()
+        healing = cluster.followers[0]
+        damage_log_of(leader)
+        zero_manifest(healing)
+        healing.start()
+        await_voters(cluster.nodes)
+        for node in cluster.nodes:
+            node.client().encrypt(KeyId=key, Plaintext=b"serves")
+        cluster.kill()
+
+
+@pytest.mark.slow
+def test_two_members_with_damaged_logs_serve_and_stop_handing_over():
+    with running({"cluster": HEAL}) as cluster:
+        await_version_13(cluster)
+        key = new_key(cluster.leader)
+        move_logs_into_tables(cluster)
+        cluster.await_leader()
+        healing = cluster.followers[0]
+        damaged = cluster.others(healing)
+        for node in damaged:
+            damage_log_of(node)
+        zero_manifest(healing)
+        healing.launch()
+
+        def have_both_led():
+            return len(health.findings(damaged[0], "DatabaseDamaged")) == len(damaged)
+
+        eventually(have_both_led, SETTLE_SECONDS, cluster.last_words)
+        for node in damaged:
+            node.client().encrypt(KeyId=key, Plaintext=b"serves")
+            new_key(node)
+        assert sum(node.output().count("this log is damaged") for node in damaged) <= 1
+        cluster.kill()
+
+
+def test_a_leader_replaces_a_damaged_snapshot_that_a_member_needs():
+    with running({"cluster": HEAL}, {"KEYSTEAD_TEST_SNAPSHOT_EVERY": "25"}) as cluster:
+        await_version_13(cluster)
+        leader = cluster.leader
+        healing = cluster.followers[0]
+        while not list(leader.data.glob("snapshots/*.snapshot")):
+            new_key(leader)
+        key = new_key(leader)
+        zero_manifest(healing)
+        [snapshot] = leader.data.glob("snapshots/*.snapshot")
+        overwrite(snapshot, snapshot.stat().st_size // 2)
+        healing.start()
+        await_voters(cluster.nodes)
+        healing.client().encrypt(KeyId=key, Plaintext=b"healed")
