@@ -145,6 +145,10 @@ class World:
                 self.attend_to_silent_members()
                 time.sleep(0.5)
         self.diary.append("health is OK")
+        if self.has_new_timeline and len(self.cluster.running) < len(self.cluster.nodes):
+            # The new timeline does not know the stopped nodes. The plan of `recover` has this step.
+            self.join_the_new_timeline()
+            self.follow_health_until_ok()
         return had_findings
 
     def take_next_steps(self, findings: list[Finding]) -> None:
@@ -205,8 +209,11 @@ class World:
             time.sleep(1)
             return
         serving = next(node for node in self.cluster.running if node.is_ready)
-        serving.done("audit", "acknowledge", gap, "--reason", "a recovery")
-        self.acknowledged_gaps.add(gap)
+        done = serving.answer("audit", "acknowledge", gap, "--reason", "a recovery")
+        self.diary.append(f"acknowledges {gap}: {done.stderr}")
+        # A gap gets a new id when a returning member fills a part of it. Health then names that id.
+        if done.returncode == 0:
+            self.acknowledged_gaps.add(gap)
 
     def move_member_certificate_away(self, node: Member) -> None:
         """Leaves the restart to the end of the round."""

@@ -255,6 +255,21 @@ def test_health_leads_to_an_ok_after_one_of_two_damaged_members_has_ended(tmp_pa
 
 
 @pytest.mark.slow
+def test_health_leads_to_an_ok_after_two_of_three_damaged_members_have_ended(tmp_path):
+    with members_with_own_files(tmp_path, heals=False) as cluster:
+        world = World(cluster, random.Random(0))
+        world.encrypt_with_new_key()
+        for node in cluster.nodes:
+            flip_bit_in_write_ahead_log(node)
+        world.damages = [damages.Damage(node, "database", "by hand") for node in cluster.nodes]
+        for node in cluster.followers:
+            node.kill()
+        world.follow_health_until_ok()
+        world.restart_all()
+        world.judge()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("heals", [True, False])
 def test_damage_among_purged_log_entries_is_found_and_repaired(tmp_path, heals):
     with members_with_own_files(tmp_path, heals=heals) as cluster:
