@@ -6,6 +6,8 @@ from support import health
 from support.cluster import SETTLE_SECONDS, running
 from support.node import eventually
 
+FREQUENT_SNAPSHOTS = {"KEYSTEAD_TEST_SNAPSHOT_EVERY": "25"}
+
 
 def overwrite(path, position):
     with path.open("r+b") as file:
@@ -69,17 +71,42 @@ def test_two_members_with_damaged_logs_serve_and_stop_handing_over():
         cluster.kill()
 
 
+def damage_snapshot_of(node):
+    while not list(node.data.glob("snapshots/*.snapshot")):
+        new_key(node)
+    [snapshot] = node.data.glob("snapshots/*.snapshot")
+    overwrite(snapshot, snapshot.stat().st_size // 2)
+
+
 def test_a_leader_replaces_a_damaged_snapshot_that_a_member_needs():
-    with running({"cluster": HEAL}, {"KEYSTEAD_TEST_SNAPSHOT_EVERY": "25"}) as cluster:
+    with running({"cluster": HEAL}, FREQUENT_SNAPSHOTS) as cluster:
+        await_version_13(cluster)
+        key = new_key(cluster.leader)
+        healing = cluster.followers[0]
+        damage_snapshot_of(cluster.leader)
+        zero_manifest(healing)
+        healing.start()
+        await_voters(cluster.nodes)
+        healing.client().encrypt(KeyId=key, Plaintext=b"healed")
+
+
+@pytest.mark.slow
+def test_a_leader_that_cannot_replace_its_damaged_snapshot_goes_on_serving():
+    with running({"cluster": HEAL}, FREQUENT_SNAPSHOTS) as cluster:
         await_version_13(cluster)
         leader = cluster.leader
         healing = cluster.followers[0]
-        while not list(leader.data.glob("snapshots/*.snapshot")):
-            new_key(leader)
-        key = new_key(leader)
+        damage_snapshot_of(leader)
+        obstacle = leader.data / "snapshots/draft.tmp"
+        obstacle.mkdir()
         zero_manifest(healing)
-        [snapshot] = leader.data.glob("snapshots/*.snapshot")
-        overwrite(snapshot, snapshot.stat().st_size // 2)
-        healing.start()
-        await_voters(cluster.nodes)
+        healing.launch()
+
+        def has_tried_or_lost_the_lead():
+            return "cannot replace the damaged snapshot" in leader.output() or healing.is_ready
+
+        eventually(has_tried_or_lost_the_lead, SETTLE_SECONDS, cluster.last_words)
+        key = new_key(leader)
+        obstacle.rmdir()
+        eventually(lambda: healing.is_ready, SETTLE_SECONDS, cluster.last_words)
         healing.client().encrypt(KeyId=key, Plaintext=b"healed")

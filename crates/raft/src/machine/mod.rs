@@ -394,6 +394,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let write = move || {
             keystead_background::hurry_after(SNAPSHOT_PATIENCE);
             snapshot::write(&snapshots, meta, &view, &codec)
+                .or_else(|error| snapshots.keep_if_damaged(error))
         };
         run_maybe_blocking(blocks, || keystead_background::in_slices(write)).await
     }

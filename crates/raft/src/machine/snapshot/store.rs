@@ -29,6 +29,7 @@ struct StoredSnapshot {
     digest: [u8; 32],
     /// False until the bytes of a file from an earlier run were compared with their digest.
     is_verified: bool,
+    is_known_damaged: bool,
 }
 
 impl SnapshotStore {
@@ -109,6 +110,10 @@ impl SnapshotStore {
         let current = self.lock().clone();
         let Some((kept, folder)) = current.zip(self.dir.as_deref()) else { return false };
         if !kept.is_intact(folder) {
+            if let Some(current) = self.lock().as_mut() {
+                current.is_known_damaged |=
+                    current.snapshot.snapshot.ptr_eq(&kept.snapshot.snapshot);
+            }
             return true;
         }
         // A snapshot that has replaced it meanwhile was written by this process.
@@ -120,6 +125,18 @@ impl SnapshotStore {
     pub(crate) fn is_damaged_now(&self) -> bool {
         self.lock().iter_mut().for_each(|kept| kept.is_verified = false);
         self.is_damaged()
+    }
+
+    /// Takes the error of a failed build. If that should have replaced a damaged snapshot, returns that
+    /// snapshot: the disk may be failing, and an attempt at a repair must not stop the node.
+    pub(crate) fn keep_if_damaged(&self, error: io::Error) -> io::Result<Snapshot<SnapshotData>> {
+        let damaged = self.lock().clone().filter(|kept| kept.is_known_damaged);
+        let Some((kept, folder)) = damaged.zip(self.dir.as_deref()) else { return Err(error) };
+        tracing::error!(%error, "cannot replace the damaged snapshot");
+        let _turn = self.draft_lock.lock();
+        // The draft may have filled the disk. If it stays, the next draft overwrites it.
+        let _ = fs::remove_file(folder.join(DRAFT_FILE));
+        Ok(kept.snapshot)
     }
 
     /// Call this only before Raft starts, which expects a snapshot to stay.
@@ -210,6 +227,7 @@ impl SnapshotStore {
             snapshot: Snapshot { meta, snapshot: data },
             digest,
             is_verified: true,
+            is_known_damaged: false,
         };
         let snapshot = kept.snapshot.clone();
         let mut current = self.lock();
@@ -272,6 +290,7 @@ fn open_file(path: &Path) -> Option<StoredSnapshot> {
             snapshot: Snapshot { meta: header.meta, snapshot: data },
             digest,
             is_verified: false,
+            is_known_damaged: false,
         })
     };
     read().inspect_err(|error| log_unreadable(path, error)).ok()
