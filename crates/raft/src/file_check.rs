@@ -15,7 +15,8 @@ impl Node {
         Box::pin(async move { spawn_blocking(move || store.check_files_exist()).await? })
     }
 
-    /// Fails, until the next start, if this node could not read log entries for another member.
+    /// Fails if this node could not read log entries for another member, until its files pass
+    /// [`Self::verify_files`].
     pub fn check_log_was_readable(&self) -> io::Result<()> {
         match self.core.log.read_failure() {
             Some(reason) => {
@@ -30,13 +31,16 @@ impl Node {
         Box::pin(async move {
             let store = Arc::clone(&self.core.store);
             let verified = spawn_at_low_priority(move || store.verify_files()).await?;
+            if verified.is_ok() {
+                self.core.log.forget_read_failure();
+            }
             // A node that stops may have closed the store during the check.
             if self.core.is_stopping() { Ok(()) } else { verified }
         })
     }
 
-    /// Compares the snapshot with its digest, at a low priority. This builds no new snapshot, because
-    /// a failure to write one would stop the node.
+    /// Compares the snapshot with its digest, at a low priority. This builds no new snapshot, so that
+    /// the operator learns of the faulty disk.
     pub fn has_damaged_snapshot(&self) -> BoxFuture<'static, io::Result<bool>> {
         let snapshots = Arc::clone(&self.core.snapshots);
         Box::pin(spawn_at_low_priority(move || snapshots.is_damaged_now()))

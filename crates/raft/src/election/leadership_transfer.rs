@@ -21,6 +21,8 @@ const TRANSFER_BEFORE_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for asking a member whether it is healthy enough to lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Each attempt blocks changes, which a leader with an unreadable log could otherwise take.
+const PAUSE_AFTER_FAILED_TRANSFER: Duration = Duration::from_secs(10);
 
 impl Core {
     /// Asks the leader for a transfer. A busy target can lose its election, so this asks the winner again.
@@ -137,7 +139,10 @@ impl Core {
             }
             match self.transfer_leadership_to(Some(id)).await {
                 Ok(_) => tracing::warn!(node = %id, "transferred leadership: this log is damaged"),
-                Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to transfer leadership");
+                    sleep(PAUSE_AFTER_FAILED_TRANSFER).await;
+                }
             }
             return;
         }

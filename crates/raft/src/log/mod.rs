@@ -13,8 +13,8 @@ mod reader;
 
 use std::io;
 use std::ops::{Bound, RangeInclusive};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use openraft::storage::RaftLogStorage;
 use openraft::{LogState, RaftLogReader};
@@ -58,7 +58,7 @@ struct Shared {
     /// The vote, for readers that must not wait for `state`, which is locked during writes.
     vote: Mutex<Option<Vote>>,
     version: AtomicU64,
-    read_failure: OnceLock<String>,
+    read_failure: Mutex<Option<String>>,
 }
 
 /// An in-memory copy of the log's metadata and its tail.
@@ -117,7 +117,7 @@ impl LogStore {
             state: Mutex::new(state),
             vote,
             version,
-            read_failure: OnceLock::new(),
+            read_failure: Mutex::new(None),
         };
         Ok(Self { shared: Arc::new(shared) })
     }
@@ -151,8 +151,12 @@ impl LogStore {
     }
 
     /// Returns why this node, as the leader, once could not read entries for another member.
-    pub(crate) fn read_failure(&self) -> Option<&str> {
-        self.shared.read_failure.get().map(String::as_str)
+    pub(crate) fn read_failure(&self) -> Option<String> {
+        self.shared.read_failure.lock().clone()
+    }
+
+    pub(crate) fn forget_read_failure(&self) {
+        *self.shared.read_failure.lock() = None;
     }
 
     /// Returns the vote. It changes before this node grants a later one, or follows a later leader.
@@ -371,7 +375,7 @@ impl State {
     }
 
     /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
-    /// stop this node later, when a lagging member needs it.
+    /// show only when a lagging member needs it.
     fn check_readable_without_gaps(&self, store: &dyn Store) -> io::Result<()> {
         let mut next = self.first_index;
         loop {

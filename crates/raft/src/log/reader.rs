@@ -18,7 +18,7 @@ use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of one chunk of entries. A chunk must fit easily into one message to a peer.
 const MAX_READ_BYTES: usize = 2 << 20;
-/// Openraft would repeat a read that returns nothing a hundred times a second.
+/// Only a failure that repeats after this time counts. The delay also slows openraft's own retries.
 const FAILED_READ_DELAY: Duration = Duration::from_millis(500);
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
@@ -94,16 +94,18 @@ impl RaftLogReader<TypeConfig> for LogReader {
     /// Only replication calls this, and an error would stop the leader. Its state in memory is intact,
     /// and the quorum may need its vote. So it sends nothing, notes the failure, and hands over.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let error = match self.read_chunk(start, end).await {
-            Ok(entries) => return Ok(entries),
-            Err(error) => error,
-        };
-        self.shared.health.check()?;
-        if self.shared.read_failure.set(error.to_string()).is_ok() {
-            tracing::error!(%error, "this leader cannot read log entries that a member needs");
+        if let Ok(entries) = self.read_chunk(start, end).await {
+            return Ok(entries);
         }
+        self.shared.health.check()?;
         sleep(FAILED_READ_DELAY).await;
-        Ok(Vec::new())
+        self.read_chunk(start, end).await.or_else(|error| {
+            self.shared.health.check()?;
+            if self.shared.read_failure.lock().replace(error.to_string()).is_none() {
+                tracing::error!(%error, "this leader cannot read log entries that a member needs");
+            }
+            Ok(Vec::new())
+        })
     }
 
     /// Reads in chunks, because after a restart the range may cover most of the log.
