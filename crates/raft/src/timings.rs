@@ -75,7 +75,7 @@ impl Timings {
             max_append_entries: Some(4096),
             // A peer that lags by this many entries or more receives a snapshot instead.
             replication_lag_threshold: self.snapshot_threshold.saturating_mul(2),
-            // `background::make_snapshots` triggers the snapshots instead of Openraft.
+            // `crate::snapshot_schedule` triggers the snapshots instead of Openraft.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.trailing_entries,
             enable_pre_vote: Some(true),
