@@ -26,7 +26,7 @@ const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// An error is logged if the replicated clock is this far ahead of all voters' clocks. That happens
 /// after wrong clocks are corrected, because only an operator sets the replicated clock back.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
-pub(crate) const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long changed rows may wait. This bounds what a node applies again after a crash.
 const ROW_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -8,11 +8,11 @@ use futures::future;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::background::DISK_CHECK_INTERVAL;
 use crate::blocking::run_maybe_blocking;
 use crate::node_core::Core;
 use crate::timings::Timings;
 
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A verification reads the whole snapshot, and a send may keep failing for another reason.
 const VERIFICATION_PAUSE: Duration = Duration::from_secs(20);
 
