@@ -16,7 +16,7 @@ def overwrite(path, position):
 
 
 def damage_log_of(node):
-    """Spares the tables of the state, because a node stops if it cannot change those."""
+    """Damages only the log's tables, because a node stops if it cannot update the state's."""
     # Each table has the name of its column family.
     tables = [table for table in node.data.glob("db/*.sst") if b"raft_log" in table.read_bytes()]
     assert tables
@@ -25,7 +25,7 @@ def damage_log_of(node):
 
 
 def move_logs_into_tables(cluster):
-    """A start does that, and the node then has only later entries in its memory."""
+    """A restart flushes the log into table files, so a leader must read it from the disk."""
     cluster.stop()
     cluster.start()
 

@@ -180,12 +180,13 @@ impl Answer {
     }
 }
 
-/// A member whose clock is ahead takes valid certificates for expired. Nobody should replace a CA for
-/// that, so the next step begins with the clocks. If another member finds the same, its finding counts.
+/// A member whose clock is ahead may report a valid certificate or key as expired. This function
+/// drops such a finding if a member with a correct clock reports it too. Otherwise it tells the
+/// operator to correct the clocks first, and removes the finding's commands.
 fn doubt_expiries_of_fast_clocks(answers: &mut [Answer]) {
     let mut times = Vec::from_iter(answers.iter().flat_map(|answer| answer.clocks.values()));
     times.sort();
-    // Of two middle clocks, the earlier one counts.
+    // With an even number of clocks, this takes the lower median.
     let Some(&&median) = times.get(times.len().saturating_sub(1) / 2) else { return };
     let is_ahead = |time: &u64| time.saturating_sub(median) > MAX_CLOCK_SPREAD_MS;
     let (fast, others): (Vec<_>, Vec<_>) =
@@ -260,7 +261,7 @@ mod tests {
         assert!(all.findings[0].cause.contains("b 1970-01-01T01:00:00"), "{all:?}");
     }
 
-    /// Merges the answers of members that all find the condition, each with its clock on another day.
+    /// Merges the answers of members that all report the condition. `days` sets each member's clock.
     fn found_on_days(condition: Condition, days: &[u64]) -> Vec<Finding> {
         let answer = |(member, day): (&str, &u64)| {
             let now = UnixMillis(day * UnixMillis::DAY_MS);
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_by_a_fast_clock_leads_to_the_clocks_first() {
+    fn a_fast_clock_is_corrected_before_its_expiries_are_acted_on() {
         let doubted_members = |condition, days: &[u64]| {
             let doubted = found_on_days(condition, days).into_iter().filter(|finding| {
                 finding.next.starts_with("First correct the clocks")
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_that_all_members_find_is_judged_by_the_right_clocks() {
+    fn a_fast_clock_does_not_change_an_expiry_that_other_members_report() {
         let [finding] = found_on_days(Condition::KitCaExpires, &[1, 41, 1]).try_into().unwrap();
         assert_eq!((finding.severity, finding.commands.len()), (Severity::Warning, 1));
     }

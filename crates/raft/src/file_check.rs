@@ -15,8 +15,8 @@ impl Node {
         Box::pin(async move { spawn_blocking(move || store.check_files_exist()).await? })
     }
 
-    /// Fails if this node could not read log entries for another member, until its files pass
-    /// [`Self::verify_files`].
+    /// Fails if replication could not read this node's log. A successful [`Self::verify_files`] clears
+    /// that failure.
     pub fn check_log_was_readable(&self) -> io::Result<()> {
         match self.core.log.read_failure() {
             Some(reason) => {

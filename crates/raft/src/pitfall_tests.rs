@@ -14,7 +14,7 @@ use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_state::View;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{Command, CreateAccount, DomainKeyRecord, Initialise};
-use keystead_types::{ClusterId, Incarnation, NodeId};
+use keystead_types::{ClusterId, NodeId};
 use openraft::EntryPayload;
 use openraft::raft::VoteRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
@@ -25,13 +25,13 @@ use crate::codec::Codec;
 use crate::health::Health;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore};
+use crate::single_node::start_empty_node;
 use crate::snapshot_data::SnapshotData;
 use crate::store::{MemStore, SimStore};
 use crate::traits::{Column, ConnectionPurpose, NoPeers, Order, Store, SystemClock, Transport};
 use crate::types::{
     AppendRequest, Entry, IoFlushed, LeaderId, LogId, Proposal, SnapshotMeta, Vote,
 };
-use crate::{Node, NodeMetadata, NodeOptions};
 
 fn log_id(index: u64) -> LogId {
     LogId::new(LeaderId::new(1, 1), index)
@@ -290,17 +290,7 @@ async fn trap_17_unreachable_peer_grants_no_vote() {
 /// A leader of term 1 sends uncommitted entries with a commit index from term 3.
 #[tokio::test]
 async fn commit_index_from_a_later_term_is_ignored() {
-    let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
-    let format = NodeMetadata {
-        cluster_id: ClusterId::new([7; 16]),
-        node_id: NodeId(2),
-        region: "eu-central-1".parse().unwrap(),
-        wrapped_root_keys: Vec::new(),
-        incarnation: Incarnation::FIRST,
-    };
-    let (store, snapshots) = (Arc::new(MemStore::new()), SnapshotStore::in_memory());
-    let node =
-        Node::start(NodeOptions::single_node(format, store, snapshots, keyring)).await.unwrap();
+    let node = start_empty_node(NodeId(2), MemStore::new()).await;
     let inbox = node.peer_request_handler();
     node.core.rollback_guard.mark_compared();
     inbox.record_acks(&BTreeMap::new(), 0).await.unwrap();

@@ -21,7 +21,7 @@ const TRANSFER_BEFORE_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for asking a member whether it is healthy enough to lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Each attempt blocks changes, which a leader with an unreadable log could otherwise take.
+/// A transfer blocks changes, so a leader with an unreadable log waits this long before it retries.
 const PAUSE_AFTER_FAILED_TRANSFER: Duration = Duration::from_secs(10);
 
 impl Core {
@@ -123,8 +123,8 @@ impl Core {
         }
     }
 
-    /// Transfers the leadership to a voter that can send the entries which this node cannot read. The
-    /// voter that lacks those entries is no choice, because a transfer to it would only block changes.
+    /// Transfers the leadership to a voter that can send the entries which this node cannot read. It
+    /// skips a voter that lags, because that voter cannot win, and the attempt would block changes.
     pub(crate) async fn transfer_to_member_with_readable_log(&self) {
         if !self.is_leader() {
             return;

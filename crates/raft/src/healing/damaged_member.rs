@@ -36,7 +36,7 @@ impl Node {
     /// does not prove that for later, because the members may have been rolled back since.
     ///
     /// A rolled-back leader can repeat log ids, so the proof is the random id of the last command in
-    /// this node's own log. It is lost when the log is purged. The call reads from the disk.
+    /// this node's own log. Purging the log removes that proof. This call reads from the disk.
     pub fn has_all_commands_of(&self, claim: &MemberClaim) -> bool {
         let Ok((Some(entry), landmarks)) = decode_log_end(claim) else { return false };
         let Some(last_command) = landmarks.last().filter(|last| last.command_id().is_some()) else {
@@ -110,8 +110,8 @@ impl Core {
         }
     }
 
-    /// Returns the landmarks for a later claim of this node. The last one is the last command in its
-    /// log. If that cannot be found, it is the end of the log, without the id of a command.
+    /// Returns the landmarks for a later claim of this node. The list ends with the last command in
+    /// the log. If the search finds no command, the list ends with the log's last entry.
     pub(crate) async fn encode_landmarks_of_log(&self) -> Vec<u8> {
         let mut landmarks = self.history.latest();
         if let Some(end) = self.log.last_log_id() {
@@ -172,7 +172,7 @@ mod tests {
         node.propose(tick()).await.unwrap();
         assert!(node.has_all_commands_of(&claim));
 
-        // The leader has returned to an earlier state, and has put another command in that place.
+        // After a rollback, the leader has written another command under the same log id.
         let (end, mut landmarks) = decode_log_end(&claim).unwrap();
         for landmark in landmarks.iter_mut().filter(|landmark| Some(landmark.log_id) == end) {
             landmark.proposal = Some([1; 16]);

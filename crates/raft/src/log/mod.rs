@@ -150,7 +150,7 @@ impl LogStore {
         LogReader::new(Arc::clone(&self.shared)).read_chunk(start, end).await
     }
 
-    /// Returns why this node, as the leader, once could not read entries for another member.
+    /// Returns the last error with which replication failed to read this log.
     pub(crate) fn read_failure(&self) -> Option<String> {
         self.shared.read_failure.lock().clone()
     }

@@ -18,7 +18,7 @@ use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of one chunk of entries. A chunk must fit easily into one message to a peer.
 const MAX_READ_BYTES: usize = 2 << 20;
-/// Only a failure that repeats after this time counts. The delay also slows openraft's own retries.
+/// The delay before a failed read is retried once. It also slows openraft's own retries.
 const FAILED_READ_DELAY: Duration = Duration::from_millis(500);
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
@@ -91,8 +91,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
         Ok(self.shared.lock().vote)
     }
 
-    /// Only replication calls this, and an error would stop the leader. Its state in memory is intact,
-    /// and the quorum may need its vote. So it sends nothing, notes the failure, and hands over.
+    /// Only replication calls this, and openraft stops the leader if it returns an error. The quorum
+    /// may need the leader's vote, so a failed read returns no entries and sets `read_failure`.
+    /// A background task then transfers the leadership.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         if let Ok(entries) = self.read_chunk(start, end).await {
             return Ok(entries);

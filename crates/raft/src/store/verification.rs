@@ -51,7 +51,8 @@ impl DirectoryId {
     }
 }
 
-/// Does not try it, because closing that file would release this process's lock on it.
+/// Whether this process may open the lock file. The check does not open that file, because closing
+/// it would release this process's lock.
 pub(super) fn may_open_lock_file(directory: &Path) -> bool {
     let file = directory.join(LOCK_FILE);
     file.is_file() && access(&file, Access::READ_OK | Access::WRITE_OK).is_ok()

@@ -30,7 +30,7 @@ impl DatabaseCheck {
         }
     }
 
-    /// Reports the damage that shows without reading a file.
+    /// Reports missing files, and an earlier failure to read the log. This check reads no file.
     pub(super) async fn check_quickly(&self, node: &Node) -> Option<Finding> {
         let error = node.check_files_exist().await.and(node.check_log_was_readable()).err()?;
         Some(self.describe(node, &error).await)

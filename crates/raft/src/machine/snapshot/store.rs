@@ -127,8 +127,8 @@ impl SnapshotStore {
         self.is_damaged()
     }
 
-    /// Takes the error of a failed build. If that should have replaced a damaged snapshot, returns that
-    /// snapshot: the disk may be failing, and an attempt at a repair must not stop the node.
+    /// Handles the error of a failed build. If the current snapshot is damaged, returns that snapshot
+    /// instead of the error, because a failed repair must not stop the node.
     pub(crate) fn keep_if_damaged(&self, error: io::Error) -> io::Result<Snapshot<SnapshotData>> {
         let damaged = self.lock().clone().filter(|kept| kept.is_known_damaged);
         let Some((kept, folder)) = damaged.zip(self.dir.as_deref()) else { return Err(error) };

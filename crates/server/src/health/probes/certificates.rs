@@ -51,14 +51,14 @@ fn certificate_expires(one: &Validity, prepared_host: Option<String>, now: UnixM
 fn expires(condition: Condition, one: &Validity, next: &str, now: UnixMillis) -> Finding {
     let subject = format!("{} in {}", one.subject, one.file.display());
     let tense = if one.expires < now { "expired at" } else { "is valid until" };
-    // A certificate may have its names only in an extension.
+    // The subject is empty if the certificate has only subject alternative names.
     let cause = format!("The certificate {} {tense} {}.", subject.trim_start(), one.expires);
     let finding =
         Finding::new(condition, cause, next).with_subject(subject).with_deadline(one.expires, now);
     if one.expires >= now {
         return finding;
     }
-    // A clock that is far ahead also cuts the node off from the members that could contradict it.
+    // If this clock is far ahead, TLS to the other members fails, so health cannot compare the clocks.
     finding.with_detail(format!(
         "The node's clock says {now}. If that is wrong, correct the clock, and replace nothing."
     ))
