@@ -14,7 +14,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 Rows = dict[bytes, bytes]
-# First bytes of row keys, as in crates/state/src/rows.rs.
+# First bytes of row keys, as in crates/core/state-machine/src/rows.rs.
 CLUSTER, POLICY, KEY = 0x10, 0x14, 0x15
 # Credentials, groups, managed policies, users and roles: other records name their ids.
 IDENTITIES = (0x13, 0x20, 0x21, 0x22, 0x27)

@@ -1,4 +1,4 @@
-//! Generates the header of a backup, as `crates/lifecycle/build.rs` does.
+//! Generates the header of a backup, as `crates/cluster/lifecycle/build.rs` does.
 
 const INCLUDE: &str = "../proto";
 

@@ -59,14 +59,14 @@ def values(statement):
 
 def signed_requests():
     """The requests of the signature suite."""
-    folder = ROOT / "crates/sigv4/tests/data"
+    folder = ROOT / "crates/formats/sigv4/tests/data"
     for path in sorted(folder.glob("*/header-signed-request.txt")):
         yield path.read_bytes()
 
 
 def forms():
     """The forms of all operations as botocore writes them."""
-    file = json.loads((ROOT / "crates/api/tests/data/iam-forms.json").read_text())
+    file = json.loads((ROOT / "crates/core/api/tests/data/iam-forms.json").read_text())
     for operation in file.values():
         yield operation["form"].encode()
 

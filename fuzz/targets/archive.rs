@@ -10,21 +10,21 @@
 // The files of the archive find the format of backups under this name.
 extern crate self as keystead_lifecycle;
 
-#[path = "../../crates/lifecycle/src/backup/format.rs"]
+#[path = "../../crates/cluster/lifecycle/src/backup/format.rs"]
 mod backup;
-#[path = "../../crates/backups/src/archive/claims.rs"]
+#[path = "../../crates/cluster/backups/src/archive/claims.rs"]
 mod claims;
-#[path = "../../crates/backups/src/archive/contents.rs"]
+#[path = "../../crates/cluster/backups/src/archive/contents.rs"]
 mod contents;
-#[path = "../../crates/backups/src/archive/histories.rs"]
+#[path = "../../crates/cluster/backups/src/archive/histories.rs"]
 mod histories;
-#[path = "../../crates/backups/src/archive/names.rs"]
+#[path = "../../crates/cluster/backups/src/archive/names.rs"]
 mod names;
-#[path = "../../crates/backups/src/archive/replay.rs"]
+#[path = "../../crates/cluster/backups/src/archive/replay.rs"]
 mod replay;
-#[path = "../../crates/backups/src/archive/replayed.rs"]
+#[path = "../../crates/cluster/backups/src/archive/replayed.rs"]
 mod replayed;
-#[path = "../../crates/backups/src/archive/segment.rs"]
+#[path = "../../crates/cluster/backups/src/archive/segment.rs"]
 mod segment;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
 #[allow(dead_code, reason = "the target uses only a part")]
-#[path = "../../crates/nitro/src/document.rs"]
+#[path = "../../crates/formats/nitro/src/document.rs"]
 mod document;
 
 use std::sync::LazyLock;

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
 #[allow(dead_code, reason = "the target uses only a part")]
-#[path = "../../crates/lifecycle/src/backup/format.rs"]
+#[path = "../../crates/cluster/lifecycle/src/backup/format.rs"]
 mod format;
 
 use std::io::{Read, Write};

@@ -5,7 +5,7 @@
 
 // rustfmt would look for its tests in the wrong directory.
 #[rustfmt::skip]
-#[path = "../../crates/crypto/src/ber.rs"]
+#[path = "../../crates/core/crypto/src/ber.rs"]
 mod ber;
 
 use keystead_crypto::material::KeyMaterial;

@@ -7,16 +7,16 @@
 #![no_main]
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
-#[path = "../../crates/oidc/src/aws_claims.rs"]
+#[path = "../../crates/formats/oidc/src/aws_claims.rs"]
 mod aws_claims;
-#[path = "../../crates/oidc/src/condition_keys.rs"]
+#[path = "../../crates/formats/oidc/src/condition_keys.rs"]
 mod condition_keys;
-#[path = "../../crates/oidc/src/json.rs"]
+#[path = "../../crates/formats/oidc/src/json.rs"]
 mod json;
-#[path = "../../crates/oidc/src/jwks.rs"]
+#[path = "../../crates/formats/oidc/src/jwks.rs"]
 mod jwks;
 #[allow(dead_code, reason = "the target uses only a part")]
-#[path = "../../crates/oidc/src/jwt.rs"]
+#[path = "../../crates/formats/oidc/src/jwt.rs"]
 mod jwt;
 
 use std::sync::LazyLock;

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
 #[allow(dead_code, reason = "the target uses only the codec")]
-#[path = "../../crates/kmip-wire/src/ttlv.rs"]
+#[path = "../../crates/formats/kmip-wire/src/ttlv.rs"]
 mod ttlv;
 
 use libfuzzer_sys::fuzz_target;

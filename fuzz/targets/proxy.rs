@@ -4,7 +4,7 @@
 #![no_main]
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
-#[path = "../../crates/net/src/proxies/mod.rs"]
+#[path = "../../crates/base/net/src/proxies/mod.rs"]
 mod proxies;
 
 use std::io;

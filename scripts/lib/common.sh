@@ -14,7 +14,7 @@ for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,KMIP_CASES} CARGO_TARGET_DIR RO
   [ -z "${!name:-}" ] || export "$name=$(realpath -ms "${!name}")"
 done
 unset name
-# crates/rocksdb-library links statically in any case. librocksdb-sys would look for the file before it is compiled.
+# crates/base/rocksdb-library links statically in any case. librocksdb-sys would look for the file before it is compiled.
 [ -n "${ROCKSDB_LIB_DIR:-}" ] || unset ROCKSDB_LIB_DIR ROCKSDB_STATIC
 # As in .cargo/config.toml, which Cargo reads only if it is started in the checkout.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1

@@ -133,7 +133,7 @@ def context_of(facts, encryption_context):
 
 
 class Naive:
-    """The naive evaluator of crates/policy, as a program of its own."""
+    """The naive evaluator of crates/core/policy, as a program of its own."""
 
     def __init__(self):
         self.process = subprocess.Popen(

@@ -23,7 +23,7 @@ PRINCIPAL = "Policy contains a statement with one or more invalid principals."
 
 
 # A document, as text or as what JSON it is, and what is said of it after "malformed". These cases
-# test the wire; crates/server/tests/it/malformed_policies.txt has the whole table.
+# test the wire; crates/node/server/tests/it/malformed_policies.txt has the whole table.
 MALFORMED = {
     "not JSON": ("Statement", "policy: not valid JSON: expected value at line 1 column 1"),
     "no effect": (second(Effect=None), "Statement[1].Effect: the element is missing"),

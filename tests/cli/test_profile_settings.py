@@ -73,5 +73,5 @@ def test_every_setting_of_botocore_is_documented_or_harmless():
 
 
 def test_the_client_reads_every_setting_that_is_not_harmless():
-    source = (ROOT / "crates/aws-client/src/profile_setting.rs").read_text()
+    source = (ROOT / "crates/remote/aws-client/src/profile_setting.rs").read_text()
     assert set(re.findall(r'=> "(\w+)"', source)) == documented()

@@ -8,7 +8,7 @@ import botocore.session
 import pytest
 from support.node import ROOT
 
-REPLIES = json.loads((ROOT / "crates/api/tests/data/iam-replies.json").read_text())
+REPLIES = json.loads((ROOT / "crates/core/api/tests/data/iam-replies.json").read_text())
 MODEL = botocore.session.get_session().get_service_model("iam")
 
 

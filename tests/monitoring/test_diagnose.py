@@ -77,7 +77,7 @@ def test_why_earlier_starts_failed(prefix, tmp_path):
     node = Server(tmp_path).configure()
     # As versions up to 0.2.0 wrote it.
     failed = f"keystead: read the join secret {CANARY}: No such file or directory (os error 2)"
-    panic = ["thread 'main' panicked at crates/raft/src/node.rs:1:1:", "invariant: it leads"]
+    panic = ["thread 'main' panicked at crates/core/raft/src/node.rs:1:1:", "invariant: it leads"]
     report = diagnose(node, "".join(f"{prefix}{line}\r\n" for line in [failed, *panic, "other"]))
     assert report["Log"] == [failed.replace(f"{CANARY}:", "(redacted)"), *panic]
     assert report["Settings"]["seal"]["path"] == str(tmp_path / "seal.key")

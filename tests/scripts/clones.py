@@ -18,7 +18,7 @@ COPIED = [
     "tests/support/releases.py",
     "tests/durations.txt",
     "tests/pyproject.toml",
-    "crates/rocksdb-library/compile",
+    "crates/base/rocksdb-library/compile",
 ]
 
 

@@ -14,6 +14,6 @@ def found(pattern, files):
 
 
 def test_each_condition_is_provoked_and_ends():
-    listed = found(LISTED, "crates/health/src/list.rs")
+    listed = found(LISTED, "crates/base/health/src/list.rs")
     assert listed and found(SEEN, "tests/**/test_*.py") == listed
     assert found(ENDED, "tests/**/test_*.py") == listed

@@ -10,11 +10,11 @@ PAGE = (ROOT / "docs/reference/messages.md").read_text()
 CALL = re.compile(r"tracing::(?:error|warn)!\((.*?)\)\s*(?:;|,\n|\})", re.DOTALL)
 TEXT = re.compile(r'(?<!= )"((?:[^"\\]|\\.)*)"', re.DOTALL)
 # What runs in no node.
-OTHERS = ("harness",)
+OTHERS = ("testing",)
 
 
 def messages():
-    for path in sorted((ROOT / "crates").glob("*/src/**/*.rs")):
+    for path in sorted((ROOT / "crates").glob("**/src/**/*.rs")):
         if path.relative_to(ROOT / "crates").parts[0] in OTHERS:
             continue
         source = path.read_text().partition("#[cfg(test)]")[0]

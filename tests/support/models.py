@@ -10,7 +10,7 @@ import re
 import botocore.session
 from support.node import ROOT
 
-DATA = ROOT / "crates/api/tests/data"
+DATA = ROOT / "crates/core/api/tests/data"
 PROTOS = ROOT / "proto/keystead"
 
 Shape = botocore.model.Shape

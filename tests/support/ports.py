@@ -8,7 +8,7 @@ import random
 import socket
 import tempfile
 
-# Below the ports that connections get, and apart from those of `crates/harness/src/node.rs`.
+# Below the ports that connections get, and apart from those of `crates/testing/harness/src/node.rs`.
 FIRST_PORT = 20000
 # Tests that sudo runs cannot see the claims of the others, so they have ports of their own.
 PORTS = range(FIRST_PORT, 22000) if "KEYSTEAD_BESIDE_USER" in os.environ else range(22000, 32000)

@@ -6,7 +6,7 @@ import re
 
 from support.node import ROOT
 
-TABLE = ROOT / "crates/api/tests/data/operations.json"
+TABLE = ROOT / "crates/core/api/tests/data/operations.json"
 OPERATIONS = json.loads(TABLE.read_text())
 # No pattern of the table takes this letter.
 FOREIGN = "\u0100"

@@ -12,7 +12,7 @@ from support.node import ROOT, eventually, features
 SECONDS = 60
 # Each panic that a test causes has this in its message.
 SECRET = "a-secret-in-the-message-of-a-panic"
-SOURCE = (ROOT / "crates/background/src/supervisor/list.rs").read_text()
+SOURCE = (ROOT / "crates/base/background/src/supervisor/list.rs").read_text()
 ENTRY = re.compile(r"^ +(\w+): (?:Endless|Finite)(, periodic)?", re.MULTILINE)
 
 needs_hooks = pytest.mark.skipif(

@@ -9,7 +9,7 @@ import re
 
 from support.node import ROOT
 
-KEY_TABLE = (ROOT / "crates/policy/src/condition_keys/table.rs").read_text()
+KEY_TABLE = (ROOT / "crates/core/policy/src/condition_keys/table.rs").read_text()
 # Name and type. A name that ends in ":" or "/" needs a suffix.
 CONDITION_KEYS = [
     (name, kind if count == "single" else "String")

@@ -15,7 +15,9 @@ from support.releases import CLUSTER_VERSION, FOURTH, LAST
 
 pytestmark = pytest.mark.core
 
-PROTOS, SOURCES = "proto/keystead/state", "crates/state/src"
+PROTOS, SOURCES = "proto/keystead/state", "crates/core/state-machine/src"
+# Where the state machine was up to 0.6.0.
+FORMER_SOURCES = "crates/state/src"
 NOTE = re.compile(rf"cluster\s+version\s+{CLUSTER_VERSION}\b", re.IGNORECASE)
 ADVICE = f'make these depend on "cluster version {CLUSTER_VERSION}", and say so in their comments'
 # The lists of a descriptor that lead to fields and to the values of enums.
@@ -23,11 +25,14 @@ CHILDREN = "message_type", "nested_type", "enum_type", "field", "value"
 
 
 def check_out(release, folder):
-    command = ["git", "archive", release.commit, PROTOS, SOURCES]
+    command = ["git", "archive", release.commit, PROTOS, "crates/*state*/src/*"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True)
     if done.returncode != 0:
         pytest.skip("this clone lacks the history that has the released protos")
     subprocess.run(["tar", "-x"], input=done.stdout, cwd=folder, check=True)
+    if (folder / FORMER_SOURCES).exists():
+        (folder / SOURCES).parent.mkdir(parents=True)
+        (folder / FORMER_SOURCES).rename(folder / SOURCES)
     return folder
 
 

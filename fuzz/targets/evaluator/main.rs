@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
 mod stir;
-#[path = "../../../crates/policy/tests/it/support/mod.rs"]
+#[path = "../../../crates/core/policy/tests/it/support/mod.rs"]
 mod support;
 
 use keystead_policy::{

@@ -3,7 +3,7 @@
 #![no_main]
 #![allow(clippy::unwrap_used, reason = "a panic is what the fuzzer looks for")]
 
-#[path = "../../../crates/api/tests/it/query/operations.rs"]
+#[path = "../../../crates/core/api/tests/it/query/operations.rs"]
 mod operations;
 mod xml;
 

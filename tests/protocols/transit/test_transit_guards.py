@@ -141,7 +141,7 @@ def test_deletion_keeps_the_waiting_period(node, root, key):
     assert node.client().describe_key(KeyId=arn)["KeyMetadata"]["KeyState"] == "PendingDeletion"
 
 
-# These cases test the wire; crates/server/tests/it/transit_refusals.rs has the whole table.
+# These cases test the wire; crates/node/server/tests/it/transit_refusals.rs has the whole table.
 @pytest.mark.parametrize(
     "path, body, cause",
     [

@@ -9,11 +9,12 @@ from upgrades.interface.facts import Fact, Kind, stated_defaults
 
 # AWS_KMS and AWS_CLOUDHSM are origins of keys.
 VARIABLE = r"\b(?!AWS_KMS\b|AWS_CLOUDHSM)(?:KEYSTEAD|AWS|OTEL|VAULT|BAO)_[A-Z0-9_]+"
-NOT_FOR_USERS = {"tests", "tests.rs", "harness", "testkit", "test-hooks", "internals", "adr"}
+NOT_FOR_USERS = {"tests", "tests.rs", "testing", "harness", "testkit", "test-hooks", "internals", "adr"}
 
 
 def of_tree(root):
-    code = texts(root, "crates/*/src/**/*.rs")
+    # Up to 0.6.0, all crates were in one folder.
+    code = texts(root, "crates/**/src/**/*.rs")
     for table in re.findall(r"^[\w() ]*const \w+: [^=]*= &?\[\n.*?^\];", code, re.M | re.S):
         # The two tables of settings have had several names and places.
         if '"shutdown_grace",' in table or '"oidc.issuer",' in table:
