@@ -7,7 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = ["keystead/backup/v1/archive.proto", "keystead/backup/v1/backup.proto"];
     let descriptors = protox::compile(files, [INCLUDE])?;
     prost_build::Config::new()
-        .extern_path(".keystead.state.v1", "::keystead_state::proto")
+        .extern_path(".keystead.state.v1", "::keystead_state_machine::proto")
         .compile_fds(descriptors)?;
     Ok(())
 }

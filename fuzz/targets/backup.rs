@@ -19,7 +19,7 @@ use keystead_crypto::chunked::{DecryptingReader, EncryptingWriter, StreamContext
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{Seal, SealKind};
-use keystead_state::View;
+use keystead_state_machine::View;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 

@@ -10,7 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .build_transport(false)
         .btree_map(".")
-        .extern_path(".keystead.state.v1", "::keystead_state::proto")
+        .extern_path(".keystead.state.v1", "::keystead_state_machine::proto")
         .compile_fds(descriptors)?;
     Ok(())
 }

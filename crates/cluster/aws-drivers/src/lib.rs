@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Lets this process open `s3://` locations.
 pub fn install_s3() {
-    keystead_storage::install_s3_driver(|location| Arc::new(s3::S3Driver::new(location)));
+    keystead_object_store::install_s3_driver(|location| Arc::new(s3::S3Driver::new(location)));
 }
 
 /// Lets this process use seals whose key another KMS encrypts.

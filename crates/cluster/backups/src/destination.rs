@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use keystead_storage::{Location, S3Location, Storage};
+use keystead_object_store::{Location, S3Location, Storage};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::backup_name::{is_dated_ahead, parse_creation_time};

@@ -19,7 +19,7 @@ use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_raft::Member;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, Material, View};
+use keystead_state_machine::{Key, Material, View};
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use prost::Message;
 

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use keystead_lifecycle::recovery::leftover_data;
 use keystead_region::region::RegionServer;
-use keystead_state::MaterialDeletion;
+use keystead_state_machine::MaterialDeletion;
 
 use crate::maintenance::MaintenanceSettings;
 use crate::scheduled::BackupDir;

@@ -15,7 +15,7 @@ use keystead_raft::{
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::proto::{self, command};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 use crate::diverged_state::DivergedStateFiles;

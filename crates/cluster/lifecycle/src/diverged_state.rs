@@ -7,7 +7,7 @@ use std::sync::Arc;
 use keystead_atomic_file::Draft;
 use keystead_crypto::keyring::Keyring;
 use keystead_raft::traits::DivergedStateStore;
-use keystead_state::View;
+use keystead_state_machine::View;
 use parking_lot::Mutex;
 
 use crate::backup;

@@ -9,8 +9,8 @@ use keystead_background::{Next, Periodic, repeat};
 use keystead_raft::EraseError;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{self, command};
 
 /// How often to check for material to erase.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

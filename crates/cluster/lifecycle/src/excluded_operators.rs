@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keystead_background::{Next, Periodic, repeat, spawn_blocking};
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::ClientCertificate;
 
 const FILE_NAME: &str = "excluded-operators";

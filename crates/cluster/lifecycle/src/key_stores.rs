@@ -8,8 +8,8 @@ use std::time::Duration;
 use keystead_background::{Job, Next, Periodic, TaskHandle, repeat};
 use keystead_key_stores::{Fault, KeyStoreClients, LoginReason, RequestMetadata, hsm_key_label};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, Connection, command};
-use keystead_state::{Backend, KeyStore};
+use keystead_state_machine::proto::{self, Connection, command};
+use keystead_state_machine::{Backend, KeyStore};
 use keystead_types::RequestId;
 use tokio::time::sleep;
 

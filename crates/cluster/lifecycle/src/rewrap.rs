@@ -11,8 +11,8 @@ use keystead_crypto::keyring::DomainKey;
 use keystead_region::error::RegionError;
 use keystead_region::materials::material_binding;
 use keystead_region::region::{RegionServer, decryption_error};
-use keystead_state::proto::{self, Reason, command};
-use keystead_state::{Key, Material, View};
+use keystead_state_machine::proto::{self, Reason, command};
+use keystead_state_machine::{Key, Material, View};
 use keystead_types::{AccountId, KeyId, UnixMillis};
 
 /// How long a domain key is used for wrapping.
@@ -190,8 +190,8 @@ fn wrapping_epoch(material: &Material) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use keystead_state::proto::command::Operation;
-    use keystead_state::{Command, apply};
+    use keystead_state_machine::proto::command::Operation;
+    use keystead_state_machine::{Command, apply};
     use keystead_types::{KeySpec, KeyUsage, Origin};
 
     use super::*;

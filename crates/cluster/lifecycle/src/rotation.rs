@@ -2,8 +2,8 @@
 
 use keystead_api::Error;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command};
-use keystead_state::{Key, View};
+use keystead_state_machine::proto::{self, command};
+use keystead_state_machine::{Key, View};
 use keystead_types::UnixMillis;
 
 const MAX_ROTATIONS_PER_COMMAND: usize = 100;

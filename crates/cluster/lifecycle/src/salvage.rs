@@ -6,8 +6,8 @@
 
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::SalvageKey;
-use keystead_state::{Key, StoredKeys, View};
+use keystead_state_machine::proto::SalvageKey;
+use keystead_state_machine::{Key, StoredKeys, View};
 use prost::Message;
 
 use crate::recovery::{RecoveryError, RecoverySource};

@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use keystead_api::Error;
 use keystead_background::{Next, Periodic, every, repeat};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command};
-use keystead_state::{CLUSTER_VERSION, IdentityUse, View, required_version};
+use keystead_state_machine::proto::{self, command};
+use keystead_state_machine::{CLUSTER_VERSION, IdentityUse, View, required_version};
 use keystead_types::KeyId;
 
 use crate::cluster::advance_ca_rotation;
@@ -203,7 +203,7 @@ fn key_refs(keys: impl Iterator<Item = KeyId>) -> Vec<proto::KeyRef> {
 mod tests {
     use keystead_api::messages;
     use keystead_crypto::seal::Seal;
-    use keystead_state::Command;
+    use keystead_state_machine::Command;
 
     use super::*;
     use crate::boot::{DataLocation, NodeSetup};

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use http::uri::Authority;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{FollowRegionPeer, command};
-use keystead_state::{PEER_ENDPOINTS_VERSION, RegionPeer, View};
+use keystead_state_machine::proto::{FollowRegionPeer, command};
+use keystead_state_machine::{PEER_ENDPOINTS_VERSION, RegionPeer, View};
 
 use crate::{ExchangeError, PeerExchange};
 

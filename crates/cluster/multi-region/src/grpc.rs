@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use keystead_net::cause::root_cause;
 use keystead_net::certificate_expiry::CertificateExpiry;
 use keystead_raft::peer::{NodeTlsIdentity, member_dns_name};
-use keystead_state::RegionPeer;
+use keystead_state_machine::RegionPeer;
 use keystead_types::Region;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;

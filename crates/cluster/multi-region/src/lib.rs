@@ -29,8 +29,8 @@ use keystead_crypto::keyring::Purpose;
 use keystead_crypto::region::{RegionIdentity, RegionPublicKeys};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, Reason, command};
-use keystead_state::{RegionPeer, View};
+use keystead_state_machine::proto::{self, Reason, command};
+use keystead_state_machine::{RegionPeer, View};
 use keystead_types::{ClusterId, Region};
 use session::Sessions;
 

@@ -1,9 +1,9 @@
 //! Unwraps the key material in outgoing messages, and wraps the key material in incoming ones.
 
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
-use keystead_state::proto::region_message::Kind;
-use keystead_state::proto::{RegionMessage, SharedKeyRecord};
-use keystead_state::{Key, View};
+use keystead_state_machine::proto::region_message::Kind;
+use keystead_state_machine::proto::{RegionMessage, SharedKeyRecord};
+use keystead_state_machine::{Key, View};
 use keystead_types::{KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 
 use super::ExchangeError;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use keystead_crypto::random;
 use keystead_crypto::region::ReceiverKeys;
-use keystead_state::proto::{self, command, outcome};
+use keystead_state_machine::proto::{self, command, outcome};
 use prost::Message;
 
 use super::ExchangeError;

@@ -1,12 +1,12 @@
 //! Asks a peer for the details of its replica of a key, and answers such queries from peers.
 
-use keystead_state::proto::Reason;
+use keystead_state_machine::proto::Reason;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::region::{ReceiverKeys, encrypt_message};
 use keystead_region::peer_queries::PeerQueries;
 use keystead_region::policy_text;
-use keystead_state::{RegionPeer, View};
+use keystead_state_machine::{RegionPeer, View};
 use keystead_types::{AliasName, KeyId, KeyState};
 use prost::Message;
 

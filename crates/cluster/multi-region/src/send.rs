@@ -9,8 +9,8 @@ use keystead_crypto::random;
 use keystead_crypto::region::encrypt_message;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command, outcome};
-use keystead_state::{RegionPeer, StreamCursors, View};
+use keystead_state_machine::proto::{self, command, outcome};
+use keystead_state_machine::{RegionPeer, StreamCursors, View};
 use keystead_types::Region;
 use prost::Message;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_crypto::region::RegionPublicKeys;
-use keystead_state::{RegionPeer, View};
+use keystead_state_machine::{RegionPeer, View};
 
 use super::ExchangeError;
 use super::wire::{Answer, Between, Delivery, Greeting, Question, Receipt, Signed, Welcome};

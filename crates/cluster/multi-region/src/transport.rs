@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use keystead_region::error::RegionError;
-use keystead_state::RegionPeer;
+use keystead_state_machine::RegionPeer;
 use parking_lot::Mutex;
 
 use super::wire::Signed;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use keystead_raft::{DiskVerdict, RolledBack};
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::Incarnation;
 
 use crate::descent::has_older_root_key;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use keystead_audit::ArchivedRecords;
-use keystead_state::View;
-use keystead_state::proto::{ChooseHistory, ReplacedIncarnation, Tenure};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{ChooseHistory, ReplacedIncarnation, Tenure};
 use keystead_types::Incarnation;
 
 use crate::descent::{continues, identifying_tenure, ran_beside_child};

@@ -1,8 +1,10 @@
 //! Decides whether one state continues another, so that it has every change of the other.
 
 use keystead_crypto::seal::newest_epoch;
-use keystead_state::proto::Tenure;
-use keystead_state::{LINEAGE_VERSION, Lineage, RESTORE_ORIGIN, RecordId, Revocation, View};
+use keystead_state_machine::proto::Tenure;
+use keystead_state_machine::{
+    LINEAGE_VERSION, Lineage, RESTORE_ORIGIN, RecordId, Revocation, View,
+};
 use keystead_types::UnixMillis;
 
 /// The archives of two clusters that were lost together end within this time of each other.

@@ -3,8 +3,8 @@
 use keystead_crypto::digest::sha256;
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_raft::DiskVerdict;
-use keystead_state::salvage::Loss;
-use keystead_state::{Difference, IncarnationClaim, Revocation, View};
+use keystead_state_machine::salvage::Loss;
+use keystead_state_machine::{Difference, IncarnationClaim, Revocation, View};
 use keystead_types::{KeyId, UnixMillis, lower_hex};
 
 use crate::descent::{

@@ -8,7 +8,7 @@ use keystead_backups::archive::{
     ArchiveFolder, ArchiveId, ArchiveReader, find_archives, stray_links,
 };
 use keystead_backups::backup_name::{parse_creation_time, parse_name};
-use keystead_storage::{ErrorKind, Storage};
+use keystead_object_store::{ErrorKind, Storage};
 use keystead_types::{Region, UnixMillis};
 
 use crate::source::{Claim, Problem, SourceKind, Unread};

@@ -11,7 +11,7 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::recovery::RecoverySource;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{ClusterId, UnixMillis};
 
 use crate::history::History;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::proto::ChooseHistory;
-use keystead_state::{IncarnationClaim, View};
+use keystead_state_machine::proto::ChooseHistory;
+use keystead_state_machine::{IncarnationClaim, View};
 use keystead_types::{Incarnation, UnixMillis};
 
 use crate::caution::Caution;

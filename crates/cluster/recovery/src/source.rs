@@ -5,8 +5,8 @@ use std::fmt;
 use keystead_audit::ArchivedRecords;
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_raft::offline::{Doubts, KnownMember};
-use keystead_state::View;
-use keystead_state::proto::Tenure;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Tenure;
 use keystead_types::{ClusterId, Incarnation, NodeId, UnixMillis};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

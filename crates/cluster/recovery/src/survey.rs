@@ -1,7 +1,7 @@
 //! Everything that was found of a cluster's state, sorted into histories.
 
 use keystead_lifecycle::recovery::RecoverySource;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{ClusterId, Incarnation};
 
 use crate::descent::is_effect_of_restore;

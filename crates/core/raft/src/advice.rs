@@ -2,7 +2,7 @@
 
 use std::io;
 
-use keystead_state::UnreadableState;
+use keystead_state_machine::UnreadableState;
 
 /// Ends every message about a state that is lost, damaged, rolled back or forked.
 pub const RECOVERY_ADVICE: &str = "Keep every data directory, and run `keystead recover`";

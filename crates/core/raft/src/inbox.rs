@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::{Outcome, StateDigest};
+use keystead_state_machine::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
 use openraft::errors::RaftError;
 use openraft::raft::{

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use keystead_background::{TaskHandle, spawn_for_request};
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::{Command, Outcome, View};
+use keystead_state_machine::{Command, Outcome, View};
 use keystead_types::{ClusterId, NodeId, UnixMillis};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use keystead_crypto::region::ReceiverKeys;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;

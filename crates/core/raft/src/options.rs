@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_crypto::keyring::Keyring;
-use keystead_state::CLUSTER_VERSION;
+use keystead_state_machine::CLUSTER_VERSION;
 
 use crate::disk::DiskGuard;
 use crate::machine::SnapshotStore;

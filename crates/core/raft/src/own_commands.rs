@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::Command;
+use keystead_state_machine::Command;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::types::Proposal;

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::seal::{Seal, WrappedRootKey};
-use keystead_state::View;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{Command, CreateAccount, DomainKeyRecord, Initialise};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{Command, CreateAccount, DomainKeyRecord, Initialise};
 use keystead_types::{ClusterId, NodeId};
 use openraft::EntryPayload;
 use openraft::raft::VoteRequest;
@@ -394,7 +394,7 @@ async fn stored_rows_match_the_view_after_a_batch() {
             let command = Command {
                 version: 1,
                 time_ms: index * 10,
-                operation: Some(Operation::Tick(keystead_state::proto::Tick {})),
+                operation: Some(Operation::Tick(keystead_state_machine::proto::Tick {})),
                 ..Command::default()
             };
             let sealed =

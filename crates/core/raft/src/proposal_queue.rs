@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use keystead_state::{Command, Outcome};
+use keystead_state_machine::{Command, Outcome};
 use keystead_types::NodeId;
 use openraft::Raft;
 use openraft::errors::ClientWriteError;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_state::{Command, Outcome};
+use keystead_state_machine::{Command, Outcome};
 use keystead_types::{NodeId, UnixMillis};
 use openraft::Raft;
 use prost::Message;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use keystead_crypto::keyring::{Keyring, RootKey};
-use keystead_state::Command;
-use keystead_state::proto::Tick;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::Tick;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::{ClusterId, Incarnation, NodeId};
 
 use crate::traits::Store;

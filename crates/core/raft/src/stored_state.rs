@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use keystead_state::View;
+use keystead_state_machine::View;
 use tokio::time::sleep;
 
 use crate::blocking::run_maybe_blocking;

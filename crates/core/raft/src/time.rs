@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use keystead_state::{ClockLeap, View};
+use keystead_state_machine::{ClockLeap, View};
 use keystead_types::{NodeId, UnixMillis};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use keystead_state::Outcome;
+use keystead_state_machine::Outcome;
 use openraft::type_config::alias;
 use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -15,7 +15,7 @@ use futures::stream::FuturesUnordered;
 use http::Uri;
 use keystead_background::{Next, Periodic, repeat};
 use keystead_net::trusted_cas;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{Issuer, Region};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::ClientConfig;

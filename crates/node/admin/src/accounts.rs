@@ -6,7 +6,7 @@ use keystead_audit::Parameters;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_server::review::explain::Explainer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccountId, lower_hex};
 use tonic::Status;
 

@@ -15,9 +15,9 @@ use keystead_audit::Operator;
 use keystead_crypto::random;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ApprovalRequest, Reason, RequestApproval, UseApproval};
-use keystead_state::{ApprovingShares, View, is_in_shares};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ApprovalRequest, Reason, RequestApproval, UseApproval};
+use keystead_state_machine::{ApprovingShares, View, is_in_shares};
 use keystead_types::lower_hex;
 use tonic::Status;
 

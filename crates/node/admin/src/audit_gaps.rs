@@ -3,7 +3,7 @@
 use keystead_admin_api::proto::{AcknowledgeAuditGapRequest, AcknowledgeAuditGapResponse};
 use keystead_audit::Operator;
 use keystead_server::ServedRegion;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::command::Operation;
 use tonic::Status;
 
 use crate::errors::change_failed;

@@ -7,7 +7,7 @@ use keystead_backups::archive::ArchivePlace;
 use keystead_backups::destination::CopyStatus;
 use keystead_backups::scheduled::backup_ages;
 use keystead_server::ServedRegion;
-use keystead_state::View;
+use keystead_state_machine::View;
 use tonic::Status;
 
 pub(crate) async fn describe(

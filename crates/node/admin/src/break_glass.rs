@@ -13,8 +13,8 @@ use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command;
-use keystead_state::{View, proto as state};
+use keystead_state_machine::proto::command;
+use keystead_state_machine::{View, proto as state};
 use keystead_types::{AccountId, ClusterId, KeyArn, KeyId};
 use parking_lot::Mutex;
 use tonic::Status;
@@ -112,7 +112,8 @@ async fn issue_root_access_key(
 ) -> Result<proto::BreakGlassResponse, Status> {
     let keys: Vec<_> = view.access_keys_of(account, None).collect();
     let oldest = keys.iter().min_by_key(|key| (key.active, key.created));
-    let replaced = oldest.filter(|_| keys.len() >= keystead_state::limits::ACCESS_KEYS_PER_OWNER);
+    let replaced =
+        oldest.filter(|_| keys.len() >= keystead_state_machine::limits::ACCESS_KEYS_PER_OWNER);
     let replaced = replaced.map(|key| key.id.to_string());
     if let Some(must_delete) = replaced.clone().filter(|id| may_delete.is_some_and(|may| may != id))
     {

@@ -5,9 +5,9 @@ use keystead_admin_api::proto::{
 };
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ConfirmTime, ResetTime, Tick};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ConfirmTime, ResetTime, Tick};
 use tonic::Status;
 
 use crate::errors::{change_failed, failed_precondition};

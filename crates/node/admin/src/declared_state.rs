@@ -7,7 +7,7 @@ use keystead_admin_api::proto;
 use keystead_background::spawn_blocking;
 use keystead_iam::declared::{DeclaredState, Plan, PlanRun, StepError};
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use tonic::Status;
 
 /// Computes the steps that make the accounts and IAM entities in `view` match `wanted`.

@@ -5,8 +5,8 @@ use keystead_admin_api::proto::{self, FailOverKey};
 use keystead_region::clock;
 use keystead_region::peer_queries::PeerQueries;
 use keystead_server::ServedRegion;
-use keystead_state::proto::{self as state, command};
-use keystead_state::{DiscardedChanges, Key, Revision, View};
+use keystead_state_machine::proto::{self as state, command};
+use keystead_state_machine::{DiscardedChanges, Key, Revision, View};
 use keystead_types::{KeyId, Region};
 use tonic::Status;
 

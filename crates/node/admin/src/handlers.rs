@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use keystead_access::json_service::describe_error;
 use keystead_admin_api::proto::admin_server::Admin;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
+use keystead_auth::json_service::describe_error;
 use keystead_iam::declared::PlanRun;
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};

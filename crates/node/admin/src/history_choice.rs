@@ -2,9 +2,9 @@
 
 use keystead_admin_api::proto::ChooseHistoryResponse;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::ChooseHistory;
-use keystead_state::proto::command::Operation;
-use keystead_state::{LINEAGE_VERSION, View};
+use keystead_state_machine::proto::ChooseHistory;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{LINEAGE_VERSION, View};
 use keystead_types::Incarnation;
 use prost::Message;
 use tonic::Status;

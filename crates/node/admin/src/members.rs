@@ -6,7 +6,7 @@ use keystead_lifecycle::cluster::{self, NodeKey};
 use keystead_raft::{Member, MembershipChange, MembershipChangeError};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{NodeId, UnixMillis};
 use tonic::Status;
 

@@ -10,9 +10,9 @@ use keystead_lifecycle::seals::{ClearSealFile, PACKAGED_SEAL_FILE, advice_on_unu
 use keystead_region::region::RegionServer;
 use keystead_server::health::{overdue_drill, too_few_seals};
 use keystead_server::{Readiness, ServedRegion};
-use keystead_state::View;
-use keystead_state::proto::RecordDrill;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::RecordDrill;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::Incarnation;
 use tonic::Status;
 

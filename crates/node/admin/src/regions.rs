@@ -2,10 +2,10 @@
 
 use keystead_admin_api::proto;
 use keystead_lifecycle::cluster;
-use keystead_peers::{MAX_ENDPOINTS, NewRegionPeer};
+use keystead_multi_region::{MAX_ENDPOINTS, NewRegionPeer};
 use keystead_region::region::RegionServer;
-use keystead_state::proto as state;
-use keystead_state::proto::command;
+use keystead_state_machine::proto as state;
+use keystead_state_machine::proto::command;
 use keystead_types::{ClusterId, Region};
 use tonic::Status;
 
@@ -17,7 +17,8 @@ use crate::guarded::Guarded;
 pub(crate) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
-    let identity = keystead_peers::ensure_region_identity(region).await.map_err(change_failed)?;
+    let identity =
+        keystead_multi_region::ensure_region_identity(region).await.map_err(change_failed)?;
     let authority = cluster::ensure_ca(region).await;
     let authority = authority.map_err(|error| Status::internal(error.to_string()))?;
     Ok(proto::RegionCard {
@@ -48,7 +49,7 @@ pub(crate) async fn add_peer(
         return Err(Status::already_exists(text));
     }
     // This Region needs its own key pair (its identity) to sign messages to the peer.
-    keystead_peers::ensure_region_identity(region).await.map_err(change_failed)?;
+    keystead_multi_region::ensure_region_identity(region).await.map_err(change_failed)?;
     guard.require(Guarded::RegionPeer(request)).await?;
     let peer = NewRegionPeer {
         region: name,
@@ -57,7 +58,7 @@ pub(crate) async fn add_peer(
         ca_certificate: card.authority.clone(),
         endpoints: request.endpoints.clone(),
     };
-    keystead_peers::add_peer(region, peer).await.map_err(change_failed)
+    keystead_multi_region::add_peer(region, peer).await.map_err(change_failed)
 }
 
 /// Removes a peer, which stops replication to it.
@@ -73,7 +74,8 @@ pub(crate) async fn remove_peer(region: &RegionServer, peer: &str) -> Result<(),
 pub(crate) fn list_peers(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {
-        let (waiting, oldest_ms) = keystead_peers::replication_lag(region, &view, &peer.region);
+        let (waiting, oldest_ms) =
+            keystead_multi_region::replication_lag(region, &view, &peer.region);
         let tracked = region.peer_tracker.status_of(&peer.region);
         proto::RegionPeer {
             region: peer.region.to_string(),

@@ -3,8 +3,8 @@
 use keystead_admin_api::proto::{AcknowledgeDiskRequest, AcknowledgeDiskResponse};
 use keystead_audit::Parameters;
 use keystead_lifecycle::cluster::removed_disks;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChangeRemovedDisks, RemovedDisk};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChangeRemovedDisks, RemovedDisk};
 use keystead_types::NodeId;
 use tonic::{Request, Response, Status};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use keystead_admin_api::proto;
 use keystead_lifecycle::renewal::{OperatorTrust, RenewalError, is_copy, operation, to_pem};
 use keystead_net::certificate_facts::{CertificateFacts, OPERATOR_ISSUER, machine_time};
-use keystead_state::RENEWAL_VERSION;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::{OperatorExpiry, OperatorRenewal};
+use keystead_state_machine::RENEWAL_VERSION;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::{OperatorExpiry, OperatorRenewal};
 use tonic::{Request, Response, Status};
 
 use crate::errors::{change_failed, failed_precondition};

@@ -7,11 +7,11 @@ use keystead_admin_api::proto::{
 };
 use keystead_audit::Parameters;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::revoke_credentials::Target;
-use keystead_state::proto::{ChangeRevocationAdvice, Command, CredentialLink};
-use keystead_state::salvage::REPETITIONS_PER_COMMAND;
-use keystead_state::{View, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::revoke_credentials::Target;
+use keystead_state_machine::proto::{ChangeRevocationAdvice, Command, CredentialLink};
+use keystead_state_machine::salvage::REPETITIONS_PER_COMMAND;
+use keystead_state_machine::{View, required_version};
 use keystead_types::{AccountId, lower_hex};
 use prost::Message;
 use tonic::{Request, Response, Status};

@@ -4,8 +4,8 @@ use keystead_admin_api::proto::SalvageKeyResponse;
 use keystead_lifecycle::salvage::open_request;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as Outcome;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as Outcome;
 use keystead_types::AccountId;
 use tonic::Status;
 

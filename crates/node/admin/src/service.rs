@@ -11,7 +11,7 @@ use keystead_region::region::RegionServer;
 use keystead_review_api::{GetNodeHealth, Operation};
 use keystead_server::review::explain::{ExplainError, Explainer};
 use keystead_server::{Readiness, ServedRegion, review};
-use keystead_state::View;
+use keystead_state_machine::View;
 use parking_lot::Mutex;
 use tonic::Status;
 

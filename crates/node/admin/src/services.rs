@@ -3,13 +3,13 @@
 //! Each service has its own account, with no other principals. The service's access keys are the
 //! root access keys of that account.
 
-use keystead_access::certificate_session::SERVICE_PRINCIPAL as CERTIFICATES;
 use keystead_admin_api::proto;
+use keystead_auth::certificate_session::SERVICE_PRINCIPAL as CERTIFICATES;
 use keystead_region::access_key;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command;
-use keystead_state::{Account, View, proto as state};
+use keystead_state_machine::proto::command;
+use keystead_state_machine::{Account, View, proto as state};
 use keystead_types::{AccessKeyId, ServiceName};
 use tonic::Status;
 use zeroize::Zeroizing;

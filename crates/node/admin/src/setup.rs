@@ -2,9 +2,9 @@
 
 use keystead_admin_api::proto::SetupResponse;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::AcceptSettings;
-use keystead_state::proto::command::Operation;
-use keystead_state::{SETUP_VERSION, View};
+use keystead_state_machine::proto::AcceptSettings;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{SETUP_VERSION, View};
 use prost::Message;
 use tonic::Status;
 

@@ -6,7 +6,7 @@ use keystead_raft::{Fork, ForkCause, Role};
 use keystead_region::region::RegionServer;
 use keystead_server::expiry::expiring_material;
 use keystead_server::{NotReady, Readiness};
-use keystead_state::proto::{IncarnationCause, IncarnationOrigin};
+use keystead_state_machine::proto::{IncarnationCause, IncarnationOrigin};
 use keystead_types::Incarnation;
 
 /// The report lists all of them.

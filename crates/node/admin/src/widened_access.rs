@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keystead_admin_api::proto::{WidenedAccess, WidenedAccessReport};
-use keystead_state::{COPY_PROOFS_VERSION, View};
+use keystead_state_machine::{COPY_PROOFS_VERSION, View};
 use keystead_transit::Mounts;
 
 const EARLIER_LOGIN_LIFETIME: Duration = Duration::from_secs(3600);

@@ -6,8 +6,8 @@ use keystead_kms::published_keys;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{DeleteAlias, Reason, command};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{DeleteAlias, Reason, command};
 use keystead_types::KeyArn;
 use tonic::Status;
 

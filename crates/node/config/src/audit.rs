@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use keystead_audit::{Rotation, UNBOUNDED_FILE_WARNING};
 use keystead_net::bearer_secrets::parse_secure_url;
-use keystead_storage::{Location, S3Location};
+use keystead_object_store::{Location, S3Location};
 
 use crate::read::{SettingsReader, parse_duration, parse_size};
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 use keystead_policy::MAX_KEY_POLICY_BYTES;
 use keystead_region::quotas::Quotas;
 use keystead_region::throttle::{Class, Rates, RequestQuotas};
-use keystead_state::Quotas as ResourceQuotas;
+use keystead_state_machine::Quotas as ResourceQuotas;
 use toml::{Table, Value};
 
 use super::read::SettingsReader;
@@ -34,7 +34,7 @@ pub fn read_quotas(read: &SettingsReader) -> Result<Quotas> {
         stored_keys_per_key: quota(
             "stored_keys_per_key",
             Quotas::default().stored_keys_per_key,
-            keystead_state::limits::STORED_KEYS_PER_KEY.count as usize,
+            keystead_state_machine::limits::STORED_KEYS_PER_KEY.count as usize,
         )?,
         requests: read_request_quotas(read)?,
     })

@@ -24,13 +24,13 @@ use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_lifecycle::cluster::{Enrolment, FormerIds, JoinCredential};
 use keystead_net::pinned_certificates;
 use keystead_net::tls::TlsIdentity;
+use keystead_object_store::{Location, Storage};
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_raft::{Member, MinFreeSpace};
 use keystead_recovery::Place;
 use keystead_region::region::{Deployment, RequestSettings};
 use keystead_server::RegionOptions;
-use keystead_storage::{Location, Storage};
 use keystead_types::Region;
 
 /// Loads the TLS configuration of the admin listener for remote operators, if there is one.

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use keystead_access::resource::key_arn;
 use keystead_admin_api::proto::{Expiry, ExpiryKind};
+use keystead_auth::resource::key_arn;
 use keystead_lifecycle::renewal::NodeRenewal;
 use keystead_net::tls::ServedChain;
 use keystead_net::validity::Validity;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_review_api::MATERIAL_NOTICE_MS;
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{KeyState, UnixMillis};
 
 /// The certificates that a node uses.

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use keystead_state::View;
-use keystead_state::proto::KmipClientRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::KmipClientRecord;
 use keystead_types::{UnixMillis, lower_hex};
 use parking_lot::{Mutex, MutexGuard};
 

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use keystead_access::authenticate::authenticate;
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::json_service::{self, Fault};
-use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::authenticate::authenticate;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::json_service::{self, Fault};
+use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_kms::rehearsal::Rehearsal;
 use keystead_policy::{Document, Kind, NamedPrincipal};
 use keystead_region::throttle::Class;
 use keystead_review_api::{self as api, Operation, Refusal, RehearseKey, Rehearsed};
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use crate::served_region::ServedRegion;
 

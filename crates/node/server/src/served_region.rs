@@ -13,7 +13,7 @@ use keystead_lifecycle::cluster::{Enrolment, OwnMachine};
 use keystead_lifecycle::issuer_keys::FileJwksStore;
 use keystead_lifecycle::seals::PreparedChanges;
 use keystead_lifecycle::{erasure, excluded_operators, key_stores, scheduler};
-use keystead_peers::PeerExchange;
+use keystead_multi_region::PeerExchange;
 use keystead_region::region::RegionServer;
 
 use crate::kmip_expiries::KmipExpiries;

@@ -18,6 +18,9 @@ use crate::output::escape_log;
 const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::raft::api=error,\
     openraft::raft::api::management=off,openraft::raft_state=error,rustls::msgs=error";
 
+/// Targets that a release has logged under, and the targets of the same lines today.
+const MOVED_TARGETS: [(&str, &str); 1] = [("keystead_peers", "keystead_multi_region")];
+
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
@@ -46,8 +49,10 @@ impl Write for LogWriter {
 
 /// Installs the subscriber. `json` selects the machine-readable format.
 pub fn install(json: bool) {
-    let filter =
-        EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+    let filter = std::env::var("KEYSTEAD_LOG")
+        .ok()
+        .and_then(|directives| EnvFilter::try_new(with_current_targets(&directives)).ok())
+        .unwrap_or_else(|| EnvFilter::new(DEFAULT_FILTER));
     let has_colours = io::stderr().is_terminal();
     // Drop lines if standard error is not being read, so that logging never blocks a node.
     let (writer, guard) = NonBlocking::new(LogWriter { has_colours });
@@ -58,6 +63,25 @@ pub fn install(json: bool) {
         .with_writer(writer);
     // Installation fails only if a subscriber exists, which then stays in place.
     let _ = if json { builder.json().try_init() } else { builder.try_init() };
+}
+
+/// Adds a directive for each moved target that one of `directives` selects by its former name.
+fn with_current_targets(directives: &str) -> String {
+    let mut added = Vec::new();
+    for directive in directives.split(',') {
+        let target = directive.split(['=', '[']).next().unwrap_or_default();
+        for (former, current) in MOVED_TARGETS {
+            // A directive selects all targets that begin with its own.
+            if let Some(rest) = directive.strip_prefix(former) {
+                added.push((target.len(), format!("{current}{rest}")));
+            } else if former.starts_with(target) && !current.starts_with(target) {
+                added.push((target.len(), format!("{current}{}", &directive[target.len()..])));
+            }
+        }
+    }
+    // Of two directives for one target, the later one counts. That must be the more specific one.
+    added.sort_by_key(|(specificity, _)| *specificity);
+    added.into_iter().map(|(_, directive)| directive + ",").chain([directives.to_owned()]).collect()
 }
 
 /// Shows a warning in the log if this process has one, and otherwise as a line of text.
@@ -76,5 +100,42 @@ pub fn flush() {
     let (done, flushed) = mpsc::channel::<()>();
     if thread::Builder::new().spawn(move || drop((guard, done))).is_ok() {
         let _ = flushed.recv_timeout(FLUSH_TIMEOUT);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    /// Whether the multi-Region protocol logs at the levels `warn` and `debug` under this filter.
+    fn enabled_levels(directives: &str) -> [bool; 2] {
+        const TARGET: &str = "keystead_multi_region::endpoints";
+        let filter = EnvFilter::try_new(with_current_targets(directives)).unwrap();
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            [
+                tracing::enabled!(target: TARGET, Level::WARN),
+                tracing::enabled!(target: TARGET, Level::DEBUG),
+            ]
+        })
+    }
+
+    #[test]
+    fn a_filter_may_name_a_crate_by_its_released_name() {
+        for (directives, expected) in [
+            ("info", [true, false]),
+            ("keystead=debug", [true, true]),
+            ("info,keystead_peers=debug", [true, true]),
+            ("keystead_peers", [true, true]),
+            ("debug,keystead_peers=off", [false, false]),
+            ("error,keystead_peers::endpoints=debug", [true, true]),
+            ("error,keystead_peers::delivery=debug", [false, false]),
+            ("keystead_peers=warn,keystead_pe=debug", [true, false]),
+            ("keystead_multi_region=off,keystead_peers=debug", [false, false]),
+        ] {
+            assert_eq!(enabled_levels(directives), expected, "{directives}");
+        }
     }
 }

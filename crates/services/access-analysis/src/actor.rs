@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use keystead_policy::{Action, Caller};
 use keystead_review_api::PrincipalKind;
-use keystead_state::{Role, User};
+use keystead_state_machine::{Role, User};
 use keystead_types::{AccountId, Principal};
 
 use crate::world::World;

@@ -3,11 +3,11 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 
-use keystead_access::certificate_session::SERVICE_PRINCIPAL;
+use keystead_auth::certificate_session::SERVICE_PRINCIPAL;
 use keystead_policy::symbolic::{Formula, RESOURCE};
 use keystead_policy::{Action, Caller, Context, action};
 use keystead_review_api::RolePath;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::RoleId;
 
 use crate::actor::Actor;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use keystead_access::authorisation_query::Requester;
-use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
-use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
+use keystead_auth::authorisation_query::Requester;
+use keystead_auth::conditions::{ConditionInputs, RequestSource, Simulation};
+use keystead_auth::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_policy::{
     Action, Caller, Context, Document, Kind, NamedDocument, Policies, Query, decide,
     decision_step_bound,
 };
-use keystead_state::{Key, Role};
+use keystead_state_machine::{Key, Role};
 use keystead_types::{AccountId, Principal};
 
 use crate::key_actions::key_resource;

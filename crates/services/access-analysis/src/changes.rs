@@ -6,7 +6,7 @@ use keystead_kms::actions::key_action;
 use keystead_policy::symbolic::{Failure, Formula};
 use keystead_policy::{Action, NamedPrincipal};
 use keystead_review_api::{AccessChange, Difference};
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 
 use crate::actor::Actor;
 use crate::analysis::{Analysis, group};

@@ -4,7 +4,7 @@ use keystead_crypto::spec;
 use keystead_policy::condition_keys::{Choice, PossibleValues, STORED_KEY_CONTEXT, StoredKeyUse};
 use keystead_policy::symbolic::{Domain, Values};
 use keystead_policy::{Action, ConditionKey};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{GrantOperation, KeySpec, MacAlgorithm, MessageType};
 
 use crate::key_actions::{can_have_stored_keys, is_made_for};

@@ -1,14 +1,14 @@
 //! Says which condition keys a request can choose, and from which values.
 
-use keystead_access::certificate_session;
-use keystead_access::role_session::{SET_SOURCE_IDENTITY_ACTION, TAG_SESSION_ACTION};
+use keystead_auth::certificate_session;
+use keystead_auth::role_session::{SET_SOURCE_IDENTITY_ACTION, TAG_SESSION_ACTION};
 use keystead_kms::actions::key_action;
 use keystead_policy::actions::Keys;
 use keystead_policy::condition_keys::{Source, declaration_of};
 use keystead_policy::symbolic::{Domain, Formula, RESOURCE, Values};
 use keystead_policy::{Action, NamedPrincipal, action};
 use keystead_review_api::PrincipalKind;
-use keystead_state::UNKNOWN_CLAIMS_VERSION;
+use keystead_state_machine::UNKNOWN_CLAIMS_VERSION;
 use keystead_types::{Issuer, Principal};
 
 use crate::actor::Callers;

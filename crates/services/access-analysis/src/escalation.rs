@@ -6,7 +6,7 @@ use keystead_policy::actions::{FurtherAccess, Protocol};
 use keystead_policy::symbolic::{Formula, RESOURCE};
 use keystead_policy::{Action, Grant, NamedPrincipal, action};
 use keystead_review_api::Escalation;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{AccountId, GrantOperation, Principal};
 
 use crate::actor::Actor;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use keystead_policy::Action;
 use keystead_policy::actions::FurtherAccess;
 use keystead_policy::symbolic::{Formula, RESOURCE};
-use keystead_state::{Permissions, PrincipalPolicies};
+use keystead_state_machine::{Permissions, PrincipalPolicies};
 use keystead_types::{AccountId, IamArn};
 
 use crate::actor::Actor;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use keystead_access::resource::{RequestedName, ResolvedTarget, Resource, key_arn};
+use keystead_auth::resource::{RequestedName, ResolvedTarget, Resource, key_arn};
 use keystead_kms::actions::{all_actions, key_action};
 use keystead_policy::actions::Keys;
 use keystead_policy::{Action, action};
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{KeySpec, KeyUsage, Region};
 
 /// Returns the resource of a request for a key that has no optional parameters.

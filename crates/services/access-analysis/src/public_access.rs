@@ -6,7 +6,7 @@ use std::sync::Arc;
 use keystead_kms::actions::all_actions;
 use keystead_policy::symbolic::{Formula, Unknowns, allowed_requests};
 use keystead_policy::{Action, Caller, Context, DecidedBy, Document, NamedPrincipal, PolicySource};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::AccountId;
 
 use crate::actor::Callers;

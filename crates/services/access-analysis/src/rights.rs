@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_policy::Action;
 use keystead_policy::symbolic::{Failure, Formula};
 use keystead_review_api::{AssumedAccess, Right, RolePath};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 use crate::actor::Actor;
 use crate::analysis::{Analysis, group};

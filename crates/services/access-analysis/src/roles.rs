@@ -5,12 +5,12 @@ use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use keystead_access::certificate_session::SERVICE_PRINCIPAL;
-use keystead_access::role_session::{SET_SOURCE_IDENTITY_ACTION, TAG_SESSION_ACTION};
+use keystead_auth::certificate_session::SERVICE_PRINCIPAL;
+use keystead_auth::role_session::{SET_SOURCE_IDENTITY_ACTION, TAG_SESSION_ACTION};
 use keystead_policy::symbolic::Formula;
 use keystead_policy::{Action, Caller, NamedPrincipal, action};
 use keystead_review_api::{PrincipalKind, RolePath};
-use keystead_state::Role;
+use keystead_state_machine::Role;
 use keystead_types::{Principal, RoleId};
 
 use crate::actor::{Actor, Callers};

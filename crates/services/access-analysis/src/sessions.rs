@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keystead_access::role_session::TAG_SESSION_ACTION;
+use keystead_auth::role_session::TAG_SESSION_ACTION;
 use keystead_policy::symbolic::{Formula, RESOURCE};
-use keystead_state::Role;
+use keystead_state_machine::Role;
 use keystead_types::Principal;
 
 use crate::actor::{Actor, Callers};

@@ -3,9 +3,9 @@
 use keystead_policy::Action;
 use keystead_policy::actions::Keys;
 use keystead_review_api::AccessChange;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{CLUSTER_VERSION, Command, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, apply};
 use keystead_types::{AccountId, KeyId, KeySpec, KeyUsage, Origin};
 
 use crate::analysis::Analysis;

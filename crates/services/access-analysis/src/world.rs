@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use keystead_state::{Account, Role, View};
+use keystead_state_machine::{Account, Role, View};
 use keystead_types::{AccountId, Region, UnixMillis};
 
 #[derive(Clone, Copy)]

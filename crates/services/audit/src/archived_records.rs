@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 
 use keystead_audit_store::{ChangeId, LogName};
-use keystead_state::View;
-use keystead_state::proto::ChangeRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::ChangeRecord;
 
 use crate::change::{change_id, change_line};
 use crate::trail::AuditTrail;

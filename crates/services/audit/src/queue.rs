@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use keystead_audit_store::Leaf;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::NodeId;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::SetOnce;

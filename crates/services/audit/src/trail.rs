@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use keystead_audit_store::{Leaf, Retention, Store};
 use keystead_background::spawn_blocking;
-use keystead_state::View;
-use keystead_state::proto::ChangeRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::ChangeRecord;
 use keystead_types::{NodeId, Region, UnixMillis};
 use parking_lot::Mutex;
 use smallvec::SmallVec;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_policy::{Action, NamedPrincipal, action};
-use keystead_state::proto::CredentialLink;
-use keystead_state::{Credential, CredentialStatus, Role, View};
+use keystead_state_machine::proto::CredentialLink;
+use keystead_state_machine::{Credential, CredentialStatus, Role, View};
 use keystead_types::{AccountId, CredentialKind, Principal, Region};
 
 use crate::authorise::Authoriser;

@@ -7,7 +7,7 @@ use keystead_audit::{AsText, Event};
 use keystead_net::client_certificate::CertIdentity;
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
-use keystead_state::{TRAILS_VERSION, View};
+use keystead_state_machine::{TRAILS_VERSION, View};
 use keystead_types::{AccessKeyId, AccountId};
 
 use crate::caller::Caller;

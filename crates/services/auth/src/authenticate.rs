@@ -12,7 +12,7 @@ use keystead_region::session_cache::DecryptedToken;
 use keystead_sigv4::{
     self as sigv4, Authorization, ExpectedScope, PathRule, Rejection, SigningKey,
 };
-use keystead_state::{AccessKey, View};
+use keystead_state_machine::{AccessKey, View};
 use keystead_types::{
     AccountId, IamArn, Principal, RootOrUserArn, ServiceName, UnixMillis, UserId,
 };

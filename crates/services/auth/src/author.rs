@@ -1,7 +1,7 @@
 //! Builds commands. Each command names its author: the caller or operator who proposes it.
 
-use keystead_state::proto::{self, CredentialLink, LinkKind, command};
-use keystead_state::{CREDENTIALS_VERSION, Command, View, required_version};
+use keystead_state_machine::proto::{self, CredentialLink, LinkKind, command};
+use keystead_state_machine::{CREDENTIALS_VERSION, Command, View, required_version};
 
 use crate::caller::Caller;
 use crate::sessions::{Session, SourceCertificate};

@@ -7,7 +7,7 @@ use keystead_policy::{
     Caller, ExplanationEntry, Grant, ImplicitDenyReason, NamedDocument, Policies, Query,
     RulesVersion, Verdict,
 };
-use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
+use keystead_state_machine::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
 use keystead_types::{AccountId, Principal};
 
 use crate::conditions::{ConditionInputs, RequestSource};
@@ -138,7 +138,7 @@ impl<'a> Requester<'a> {
         key: &Key,
         operation: &str,
         context: &[(&str, &str)],
-    ) -> Vec<&'a keystead_state::Grant> {
+    ) -> Vec<&'a keystead_state_machine::Grant> {
         let ConditionInputs { view, principal, source, .. } = self.condition_context;
         // An explanation also says why the other grants do not apply.
         let is_selective = matches!(source, RequestSource::Request(_))
@@ -155,7 +155,7 @@ impl<'a> Requester<'a> {
 pub struct AuthorisationQuery<'q, 'p> {
     pub query: Query<'q>,
     pub policies: Policies<'p>,
-    grant_to_retire: Option<&'p (&'p keystead_state::Grant, PreparedGrant<'p>)>,
+    grant_to_retire: Option<&'p (&'p keystead_state_machine::Grant, PreparedGrant<'p>)>,
 }
 
 impl<'p> AuthorisationQuery<'_, 'p> {
@@ -208,7 +208,7 @@ pub fn grants_to_principal<'v>(
     principal: &Principal,
     operation: &str,
     context: Option<&[(&str, &str)]>,
-) -> Vec<&'v keystead_state::Grant> {
+) -> Vec<&'v keystead_state_machine::Grant> {
     if view.grant_count(key.id) == 0 {
         return Vec::new();
     }
@@ -230,7 +230,7 @@ fn grants_to_grantees<'v>(
     names: &[&str],
     operation: &str,
     context: Option<&[(&str, &str)]>,
-) -> Vec<&'v keystead_state::Grant> {
+) -> Vec<&'v keystead_state_machine::Grant> {
     if let Some(context) = context {
         let of_grantee = |name: &&str| view.grants_for_request(key.id, name, operation, context);
         return names.iter().flat_map(of_grantee).collect();
@@ -252,16 +252,16 @@ fn uses_condition_keys(policies: &Policies<'_>) -> bool {
 /// Owns the data that the evaluator's `Grant` borrows.
 pub struct PreparedGrant<'a> {
     id: String,
-    grant: &'a keystead_state::Grant,
+    grant: &'a keystead_state_machine::Grant,
     operations: Vec<&'static str>,
     equals: Option<Vec<(&'a str, &'a str)>>,
     subset: Option<Vec<(&'a str, &'a str)>>,
 }
 
 impl<'a> PreparedGrant<'a> {
-    pub fn new(grant: &'a keystead_state::Grant) -> Self {
+    pub fn new(grant: &'a keystead_state_machine::Grant) -> Self {
         let GrantConstraints { context_equals, context_subset, .. } = &grant.constraints;
-        let pairs = |pairs: &'a keystead_state::Pairs| pairs.iter().collect();
+        let pairs = |pairs: &'a keystead_state_machine::Pairs| pairs.iter().collect();
         Self {
             id: grant.id.to_string(),
             grant,

@@ -2,7 +2,7 @@
 //! they have the same caller.
 
 use keystead_api::Error;
-use keystead_state::View;
+use keystead_state_machine::View;
 use parking_lot::Mutex;
 
 use crate::caller::Caller;

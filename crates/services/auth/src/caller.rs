@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_audit::identity::SessionContext;
-use keystead_state::{CREDENTIALS_VERSION, View};
+use keystead_state_machine::{CREDENTIALS_VERSION, View};
 use keystead_types::{AccessKeyId, ClientCertificate, CredentialId, Principal};
 
 use crate::sessions::{Session, SessionOrigin, SourceCertificate, ViaService};

@@ -7,8 +7,8 @@ use keystead_api::messages;
 use keystead_net::client_certificate::CertifiedRole;
 use keystead_policy::{Action, Caller, Verdict, action, condition};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::KeyRef;
-use keystead_state::{Role, View};
+use keystead_state_machine::proto::KeyRef;
+use keystead_state_machine::{Role, View};
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::{Value, json};
 

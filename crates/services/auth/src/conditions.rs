@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::{Context, UnknownKeys, condition};
-use keystead_state::{GrantConstraints, Key, Pairs, UNKNOWN_CLAIMS_VERSION, View};
+use keystead_state_machine::{GrantConstraints, Key, Pairs, UNKNOWN_CLAIMS_VERSION, View};
 use keystead_types::{
     AccountId, KeyId, KeySpec, KeyUsage, KmsArn, Origin, Principal, Region, ServiceName, UnixMillis,
 };

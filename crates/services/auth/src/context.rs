@@ -14,7 +14,7 @@ use keystead_crypto::{digest, random};
 use keystead_region::clock;
 use keystead_region::throttle::Connection;
 use keystead_sigv4::Rejection;
-use keystead_state::{PRESIGNED_RETRY_VERSION, View};
+use keystead_state_machine::{PRESIGNED_RETRY_VERSION, View};
 use keystead_telemetry::RequestTrace;
 use keystead_types::{AliasName, ClientCertificate, Principal, Region, RequestId, UnixMillis};
 

@@ -8,7 +8,7 @@ use keystead_api::{Error, Wire, messages};
 use keystead_audit::Event;
 use keystead_policy::Action;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 

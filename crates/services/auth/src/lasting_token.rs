@@ -3,7 +3,7 @@
 use keystead_api::Error;
 use keystead_crypto::{bearer_token, constant_time_eq, digest};
 use keystead_region::region::RegionServer;
-use keystead_state::AccessKey;
+use keystead_state_machine::AccessKey;
 
 pub(crate) fn is_valid(
     given: &str,

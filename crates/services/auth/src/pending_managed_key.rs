@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_api::{Error, messages};
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, proto};
+use keystead_state_machine::{Key, proto};
 use keystead_types::{AliasArn, AliasName, KeyId, PARTITION};
 
 /// A service that has AWS managed keys, with the texts for their alias, description and policy.

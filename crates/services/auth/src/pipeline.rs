@@ -23,7 +23,7 @@ use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_region::security::UnsafeUse;
 use keystead_region::watched::watched;
-use keystead_state::{IdentityUse, View, kmip_use_id};
+use keystead_state_machine::{IdentityUse, View, kmip_use_id};
 use keystead_types::{Principal, RequestId};
 
 use crate::audit_identity;

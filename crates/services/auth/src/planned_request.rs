@@ -8,9 +8,9 @@ use keystead_audit::{AuditTrail, Event};
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{Reason, outcome};
-use keystead_state::{Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{Reason, outcome};
+use keystead_state_machine::{Command, View};
 
 use crate::authenticate::authenticate;
 use crate::author::{Author, StateChange};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_policy::{Action, action};
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{
     AccountId, AliasArn, AliasName, Arn, KeyArn, KeyId, KmsArn, PARTITION, Region, UnixMillis,
 };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_api::{Error, messages};
 use keystead_policy::Action;
-use keystead_state::{Grant, Key, Policy, Role};
+use keystead_state_machine::{Grant, Key, Policy, Role};
 use keystead_types::{AccountId, AliasName, GrantId, KeyArn, KmsArn, Region};
 
 use crate::condition_values::ConditionValues;

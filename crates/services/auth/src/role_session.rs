@@ -6,7 +6,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_policy::{Action, Document, Kind, action, condition};
 use keystead_region::region::RegionServer;
-use keystead_state::{Role, View};
+use keystead_state_machine::{Role, View};
 use keystead_types::{AccountId, PolicyId, Principal, SessionName, UnixMillis};
 
 use crate::caller::Caller;

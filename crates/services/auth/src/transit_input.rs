@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
 use keystead_crypto::public_key::SaltLength;
-use keystead_state::proto::TransitTraits;
+use keystead_state_machine::proto::TransitTraits;
 
 /// The value of `RequestContext::protocol` in the transit API.
 pub const TRANSIT_PROTOCOL: &str = "transit";

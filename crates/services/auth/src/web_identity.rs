@@ -8,8 +8,8 @@ use keystead_api::{query as wire, sts};
 use keystead_oidc::{AwsClaims, Claims, TokenError, UnverifiedToken};
 use keystead_policy::{Action, Caller, Context, Verdict, action, condition};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::PersonRecord;
-use keystead_state::{IAM_CONDITIONS_VERSION, OidcProvider, PEOPLE_VERSION, Role, View};
+use keystead_state_machine::proto::PersonRecord;
+use keystead_state_machine::{IAM_CONDITIONS_VERSION, OidcProvider, PEOPLE_VERSION, Role, View};
 use keystead_types::{AccountId, IamArn, Issuer, Person, Principal, SessionName};
 
 use crate::authorisation_query::Requester;

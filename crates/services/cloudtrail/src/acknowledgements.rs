@@ -1,8 +1,8 @@
 //! Finds the acknowledgement of a gap in the replicated state.
 
 use keystead_audit_store::{Acknowledgement, Extent, ExtentKind, Gap};
-use keystead_state::View;
-use keystead_state::proto::{GapAcknowledgement, GapExtent};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{GapAcknowledgement, GapExtent};
 use keystead_types::UnixMillis;
 
 /// Gives each gap its acknowledgement, if it has one.

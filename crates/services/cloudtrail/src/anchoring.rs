@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use keystead_audit::{Commit, Event, Parameters, first_changes};
 use keystead_audit_store::{Anchor, Checkpoint, LogName, Signer};
 use keystead_region::clock;
-use keystead_state::proto::{self, AnchorRecord, TrailReport, command};
-use keystead_state::{AUDIT_VERSION, TRAILS_VERSION, View};
+use keystead_state_machine::proto::{self, AnchorRecord, TrailReport, command};
+use keystead_state_machine::{AUDIT_VERSION, TRAILS_VERSION, View};
 use tokio::time::timeout;
 
 use crate::keys::{self, text};

@@ -10,7 +10,7 @@ use keystead_audit_store::{LogName, Run, Span, Store};
 use keystead_background::{Next, Periodic, repeat};
 use keystead_raft::MemberStatus;
 use keystead_region::clock;
-use keystead_state::TRAILS_VERSION;
+use keystead_state_machine::TRAILS_VERSION;
 use tokio::time::sleep;
 
 use crate::keys::text;

@@ -10,8 +10,10 @@ use std::time::{Duration, Instant};
 use keystead_audit_store::{
     Caller, Count, DISORDER_SECONDS, HeldTree, LogName, Span, Store, Tally, is_of_earlier_release,
 };
-use keystead_state::proto::{CountPosition, CountUsage, DayCount, UsageCaller, UsageRecord};
-use keystead_state::{UsageCounts, View};
+use keystead_state_machine::proto::{
+    CountPosition, CountUsage, DayCount, UsageCaller, UsageRecord,
+};
+use keystead_state_machine::{UsageCounts, View};
 use keystead_types::Person;
 use serde::{Deserialize, Serialize};
 
@@ -342,10 +344,10 @@ fn to_record(
 ) -> UsageRecord {
     let Caller { principal, session_of, account, via, operation, error, mut material, person } =
         caller;
-    if view.cluster_version() < keystead_state::TRANSIT_VERSION {
+    if view.cluster_version() < keystead_state_machine::TRANSIT_VERSION {
         material.clear();
     }
-    let has_people = view.cluster_version() >= keystead_state::PEOPLE_VERSION;
+    let has_people = view.cluster_version() >= keystead_state_machine::PEOPLE_VERSION;
     let person = person.filter(|_| has_people).unwrap_or_default();
     UsageRecord {
         key: key.to_owned(),
@@ -394,8 +396,8 @@ pub(crate) fn from_record(record: UsageRecord) -> (Caller, Vec<Count>) {
 #[cfg(test)]
 mod tests {
     use keystead_audit_store::Retention;
-    use keystead_state::proto::command::Operation;
-    use keystead_state::proto::{self, Command};
+    use keystead_state_machine::proto::command::Operation;
+    use keystead_state_machine::proto::{self, Command};
     use keystead_types::{KeyId, UnixMillis};
 
     use super::*;
@@ -410,7 +412,7 @@ mod tests {
             operation: Some(operation),
             ..Command::default()
         };
-        keystead_state::apply(view, view.applied_index() + 1, &command).unwrap();
+        keystead_state_machine::apply(view, view.applied_index() + 1, &command).unwrap();
     }
 
     #[test]

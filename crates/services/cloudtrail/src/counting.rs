@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use keystead_audit_store::Store;
 use keystead_region::clock;
-use keystead_state::proto::command;
-use keystead_state::{TRAILS_VERSION, View};
+use keystead_state_machine::proto::command;
+use keystead_state_machine::{TRAILS_VERSION, View};
 
 use crate::counter::{Counters, Unreported};
 use crate::keys::text;

@@ -7,8 +7,8 @@ use keystead_audit_store::{
     AnchoredTree, DISORDER_SECONDS, FILES_MISSING, Gap, Holdings, LogName, Missing, Run, Span,
 };
 use keystead_raft::MemberStatus;
-use keystead_state::proto::{AnchorRecord, TrailRecord};
-use keystead_state::{RESTORE_ORIGIN, View};
+use keystead_state_machine::proto::{AnchorRecord, TrailRecord};
+use keystead_state_machine::{RESTORE_ORIGIN, View};
 use keystead_types::{Incarnation, NodeId};
 
 const MEMBER_GONE: &str = "the node that wrote them has left the cluster, and no copy was found";

@@ -14,9 +14,9 @@ use keystead_audit_store::{
     Span, Term, log_file_to_lines,
 };
 use keystead_crypto::digest::Sha256Prefix;
-use keystead_state::View;
-use keystead_state::proto::{DeliveryRecord, DigestLink};
-use keystead_storage::{ErrorKind, Location, S3Location, Storage, StorageError};
+use keystead_object_store::{ErrorKind, Location, S3Location, Storage, StorageError};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{DeliveryRecord, DigestLink};
 use keystead_types::{UnixMillis, lower_hex};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;

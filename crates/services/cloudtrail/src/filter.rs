@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use keystead_audit_api::{Directory, Filter, SelectedPeople, Wanted};
 use keystead_audit_store::{Field, Query, Term};
-use keystead_state::proto::{CredentialLink, PersonRecord};
-use keystead_state::{PEOPLE_VERSION, TRAILS_VERSION, View};
+use keystead_state_machine::proto::{CredentialLink, PersonRecord};
+use keystead_state_machine::{PEOPLE_VERSION, TRAILS_VERSION, View};
 use keystead_types::{AccountId, AliasArn, AliasName, Issuer, Person};
 
 use crate::questions::Reader;

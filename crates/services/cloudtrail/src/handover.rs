@@ -10,7 +10,7 @@ use futures::future::join_all;
 use keystead_audit_api::{HandOverStep, HandedOver};
 use keystead_audit_store::{Store, TrailFile};
 use keystead_raft::{MemberStatus, MembershipChange, MembershipChangeError};
-use keystead_state::TRAILS_VERSION;
+use keystead_state_machine::TRAILS_VERSION;
 use keystead_types::UnixMillis;
 use tokio::time::timeout;
 

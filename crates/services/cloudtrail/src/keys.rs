@@ -6,8 +6,8 @@ use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::material::KeyMaterial;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{self, AuditKey, command};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{self, AuditKey, command};
 use keystead_types::{KeySpec, lower_hex};
 
 pub(crate) const CHECKPOINT_KEY: KeySpec = KeySpec::EccNistEdwards25519;

@@ -8,8 +8,8 @@ use keystead_audit_store::{
 };
 use keystead_region::region::RegionServer;
 use keystead_region::uses::IdentityUseTracker;
-use keystead_state::proto::PersonRecord;
-use keystead_state::{IdentityUse, KeyUse, View};
+use keystead_state_machine::proto::PersonRecord;
+use keystead_state_machine::{IdentityUse, KeyUse, View};
 use keystead_types::{Issuer, RequestId, UnixMillis};
 
 /// Tells which records of requests another process wrote: an earlier one, or a former member.

@@ -2,7 +2,7 @@
 //! have them on disk, and ends the trails of former members.
 
 use keystead_audit::change_line;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::proto::{self, command};
 use keystead_types::NodeId;
 
 use crate::keys::text;

@@ -8,7 +8,7 @@ use keystead_audit_api::{NEEDS_THIRD_VERSION, Searched, Wanted};
 use keystead_audit_store::{Gap, Holdings, Page, Query, Term};
 use keystead_raft::MemberStatus;
 use keystead_region::clock;
-use keystead_state::{CREDENTIALS_VERSION, TRAILS_VERSION, View};
+use keystead_state_machine::{CREDENTIALS_VERSION, TRAILS_VERSION, View};
 
 use crate::acknowledgements;
 use crate::anchoring::BARRIER_TIMEOUT;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use keystead_region::region::RegionServer;
 use keystead_region::use_source::UsesOf;
-use keystead_state::proto::{CertificateRecord, PersonRecord};
-use keystead_state::{IdentityUse, KeyUse};
+use keystead_state_machine::proto::{CertificateRecord, PersonRecord};
+use keystead_state_machine::{IdentityUse, KeyUse};
 use keystead_types::UnixMillis;
 use prost::Message;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use keystead_audit_store::{ClusterStage, Round};
 use keystead_background::{Job, Next, Periodic, TaskHandle, every, repeat};
 use keystead_region::clock;
-use keystead_state::{AUDIT_VERSION, CREDENTIALS_VERSION, PEOPLE_VERSION, TRAILS_VERSION};
+use keystead_state_machine::{AUDIT_VERSION, CREDENTIALS_VERSION, PEOPLE_VERSION, TRAILS_VERSION};
 use metrics::gauge;
 
 use crate::anchoring::BARRIER_TIMEOUT;

@@ -6,7 +6,7 @@ use std::io::Read;
 
 use flate2::read::GzDecoder;
 use keystead_crypto::digest::sha256;
-use keystead_storage::{ErrorKind, Storage, StorageError};
+use keystead_object_store::{ErrorKind, Storage, StorageError};
 
 use crate::delivered::MAX_OBJECT_BYTES;
 

@@ -9,7 +9,7 @@ use keystead_audit_store::{
     Caller, Count, DAY_SECONDS, DISORDER_SECONDS, Extent, ExtentKind, Gap, LogName, Page, Span,
 };
 use keystead_raft::MemberStatus;
-use keystead_state::{TRAILS_VERSION, UsageCounts, View};
+use keystead_state_machine::{TRAILS_VERSION, UsageCounts, View};
 use keystead_types::{AccountId, KeyArn, KeyId, UnixMillis};
 
 use crate::counter::{Unreported, from_record, is_known, position_of, skipped_of};

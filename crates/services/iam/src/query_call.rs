@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use keystead_access::authorise::Authoriser;
-use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::Failure;
 use keystead_api::query::{Fault, Params, ResponseFormat};
 use keystead_audit::Event;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::caller::Caller;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::Failure;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 
 /// Executes one action: reads the request's parameters and returns the response body.
 pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Event) -> BoxFuture<'a, AttemptResult>;

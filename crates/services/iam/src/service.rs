@@ -1,17 +1,17 @@
 //! The entry point of all IAM and STS requests, whichever protocol they arrive by.
 
-use keystead_access::authenticate;
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::credentials::AuthenticationError;
-use keystead_access::pipeline::{self, Attempt, RequestHandler};
 use keystead_api::Error;
 use keystead_api::query::{Fault, IAM_NAMESPACE, Params, ResponseFormat, STS_NAMESPACE, messages};
 use keystead_audit::{AuditTrail, Event};
+use keystead_auth::authenticate;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::credentials::AuthenticationError;
+use keystead_auth::pipeline::{self, Attempt, RequestHandler};
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
 use keystead_sigv4::Rejection;
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall, UnsignedHandler};
 use crate::{iam, sts, unsupported};

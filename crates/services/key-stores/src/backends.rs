@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::uri::Authority;
 use keystead_hsm::{LastLoginFailure, Pool, Request, Token};
 use keystead_net::client::PooledClient;
-use keystead_state::proto::{HsmBackend, ProxyBackend};
+use keystead_state_machine::proto::{HsmBackend, ProxyBackend};
 use keystead_types::{AccountId, Region};
 
 use crate::fault::Fault;

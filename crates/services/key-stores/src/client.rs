@@ -6,7 +6,7 @@ use keystead_crypto::double_encryption::OuterLayer;
 use keystead_crypto::gcm::TAG_LEN;
 use keystead_hsm::{LastLoginFailure, Pool, Request};
 use keystead_region::metrics;
-use keystead_state::{Backend, KeyStore, View};
+use keystead_state_machine::{Backend, KeyStore, View};
 use keystead_types::KeyId;
 use keystead_xks::RequestMetadata;
 use parking_lot::Mutex;

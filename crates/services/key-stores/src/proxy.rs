@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderValue};
 use keystead_crypto::double_encryption::OuterLayer;
 use keystead_region::clock;
 use keystead_sigv4 as sigv4;
-use keystead_state::proto::ProxyBackend;
+use keystead_state_machine::proto::ProxyBackend;
 use keystead_xks::{self as xks, Blob, HealthStatus, RequestMetadata};
 use quick_cache::sync::Cache;
 use serde::Serialize;

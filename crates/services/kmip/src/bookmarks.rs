@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use keystead_state::Age;
+use keystead_state_machine::Age;
 use parking_lot::Mutex;
 
 const MAX_BOOKMARKS: usize = 64;

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use keystead_access::pipeline::ServiceError;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_auth::pipeline::ServiceError;
 use keystead_kmip_wire::codes::Reason;
 use keystead_kmip_wire::tags;
 use keystead_types::ChangeOutcome;

@@ -4,9 +4,9 @@ use keystead_crypto::constant_time_eq;
 use keystead_kmip_wire::codes::State;
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::{Item, Value};
-use keystead_state::View;
-use keystead_state::limits::STORED_KEY_ID_BYTES;
-use keystead_state::proto::{ChangeStoredKeys, NewStoredKey};
+use keystead_state_machine::View;
+use keystead_state_machine::limits::STORED_KEY_ID_BYTES;
+use keystead_state_machine::proto::{ChangeStoredKeys, NewStoredKey};
 use keystead_stored_keys::{KV_VERSION_MARK, Scope, Step, Use, action, update_of};
 use keystead_types::KeyId;
 

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use keystead_kmip_wire::codes::{Reason, State};
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::{Value, decode_all, encode_all};
-use keystead_state::View;
-use keystead_state::proto::{NewStoredKey, StoredKeyProtocol, StoredKeyRecord, StoredKeyUpdate};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{
+    NewStoredKey, StoredKeyProtocol, StoredKeyRecord, StoredKeyUpdate,
+};
 use keystead_stored_keys::update_of;
 use keystead_types::KeyId;
 

@@ -2,9 +2,9 @@
 
 use std::sync::LazyLock;
 
-use keystead_access::condition_values::ConditionValues;
-use keystead_access::resource::Resource;
 use keystead_api::Message;
+use keystead_auth::condition_values::ConditionValues;
+use keystead_auth::resource::Resource;
 use keystead_policy::{Action, action};
 
 use crate::operations::key_version::CHOOSE_ENCRYPTION_VERSION;

@@ -3,21 +3,21 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use keystead_access::authorisation_query;
-use keystead_access::authorise::Authoriser;
-use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionInputs, KeyProperties, RequestSource};
-use keystead_access::context::RequestContext;
-use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
 use keystead_audit::{Event, owner_event_id};
+use keystead_auth::authorisation_query;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::caller::Caller;
+use keystead_auth::conditions::{ConditionInputs, KeyProperties, RequestSource};
+use keystead_auth::context::RequestContext;
+use keystead_auth::resource::{ResolvedTarget, Resource};
 use keystead_nitro::Attestation;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::last_use::LastKeyUse;
 use keystead_region::paging::Paginator;
 use keystead_region::region::RegionServer;
 use keystead_region::use_source::{UseGaps, UsesOf};
-use keystead_state::{
+use keystead_state_machine::{
     CONCURRENT_TAGS_VERSION, Grant, Key, KeyUse, UNKNOWN_CLAIMS_VERSION, View, proto,
 };
 use keystead_types::{

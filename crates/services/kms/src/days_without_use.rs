@@ -1,8 +1,8 @@
 //! Brings `kms:TrailingDaysWithoutKeyUsage` up to date with the uses on other members.
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::resolve::whole_days_between;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::resolve::whole_days_between;
 
 use crate::call::Call;
 

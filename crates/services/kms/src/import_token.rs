@@ -8,7 +8,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::import::{WrappingAlgorithm, WrappingKey};
 use keystead_crypto::keyring::Purpose;
 use keystead_region::region::RegionServer;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{KeySpec, UnixMillis};
 use zeroize::Zeroizing;
 

@@ -3,14 +3,14 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use keystead_access::authenticate;
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_api::{Error, Message, Wire};
 use keystead_audit::{Commit, Event, KMS_SOURCE};
+use keystead_auth::authenticate;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_region::throttle;
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use crate::call::Call;
 use crate::operations::{Operation, Plan, SelectText};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use keystead_access::pending_managed_key::PendingManagedKey;
-use keystead_access::pipeline::Failure;
 use keystead_api::messages;
-use keystead_state::Key;
-use keystead_state::proto::{self, outcome};
+use keystead_auth::pending_managed_key::PendingManagedKey;
+use keystead_auth::pipeline::Failure;
+use keystead_state_machine::Key;
+use keystead_state_machine::proto::{self, outcome};
 use keystead_types::ChangeOutcome;
 
 use crate::call::Call;

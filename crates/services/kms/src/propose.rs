@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use keystead_access::author::{Author, StateChange};
-use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
-use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{Command, View};
+use keystead_auth::author::{Author, StateChange};
+use keystead_auth::pipeline::Failure;
+use keystead_state_machine::limits::KEY_STORES_PER_ACCOUNT;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{Command, View};
 use keystead_types::{AliasArn, KeyState, Origin};
 
 use crate::call::Call;
@@ -74,7 +74,8 @@ fn apply_to_copy(view: &View, mut command: Command) -> Option<(Arc<View>, outcom
     // The calls of a rehearsal share one request, but none is a retry of another.
     command.request_id.clear();
     let mut copy = view.clone();
-    let applied = keystead_state::apply(&mut copy, view.applied_index() + 1, &command).ok()?;
+    let applied =
+        keystead_state_machine::apply(&mut copy, view.applied_index() + 1, &command).ok()?;
     Some((Arc::new(copy), applied.outcome.result?))
 }
 

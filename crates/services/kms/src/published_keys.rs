@@ -14,7 +14,7 @@ use keystead_api::{Error, messages};
 use keystead_crypto::jwk::Jwk;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::{Alias, View};
+use keystead_state_machine::{Alias, View};
 use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@
 //! policy, so a key policy must not be able to allow publishing. Therefore `kms:PublishKey` is an
 //! action on the alias, and only the account's identity policies can allow it.
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::Error;
 use keystead_audit::Event;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::resource::{ResolvedTarget, Resource};
 use keystead_policy::{Action, action};
 use keystead_region::security::{SecuritySettings, UnsafeUse};
 

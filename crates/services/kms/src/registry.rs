@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use foldhash::HashMap;
 use futures::future::BoxFuture;
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::Reply;
 
 use crate::operations::*;
 use crate::{Input, Kms};

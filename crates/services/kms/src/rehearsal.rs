@@ -4,12 +4,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::{Attempt, Failure};
 use keystead_api::{Error, ErrorCode, Wire};
 use keystead_audit::KMS_SOURCE;
-use keystead_state::View;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::{Attempt, Failure};
+use keystead_state_machine::View;
 use serde_json::Value;
 
 use crate::operations::Operation;

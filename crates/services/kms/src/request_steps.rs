@@ -3,15 +3,15 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::context::RequestContext;
-use keystead_access::grant_token;
-use keystead_access::pipeline::{self, Attempt, Failure};
-use keystead_access::resolve::Resolver;
-use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::Event;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::context::RequestContext;
+use keystead_auth::grant_token;
+use keystead_auth::pipeline::{self, Attempt, Failure};
+use keystead_auth::resolve::Resolver;
+use keystead_auth::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_crypto::fips::{self, Service};
 use keystead_nitro::Attestation;
 use keystead_policy::Action;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use keystead_policy::{Action, action};
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::tang::{self, ADDRESSES_TAG, MACHINE_TAG, MachineName};
 
 /// Marking a key lets anonymous callers use it, which otherwise only its policy can allow.

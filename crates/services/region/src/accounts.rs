@@ -2,8 +2,8 @@
 
 use futures::future::BoxFuture;
 use keystead_crypto::{constant_time_eq, random};
-use keystead_state::TRAILS_VERSION;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::TRAILS_VERSION;
+use keystead_state_machine::proto::{self, command};
 use keystead_types::{AccessKeyId, AccountId, ServiceName};
 
 use crate::access_key;

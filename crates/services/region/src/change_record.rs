@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use keystead_audit::{Commit, Event, EventType};
-use keystead_state::Outcome;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{CommandAudit, CredentialLink, LinkKind};
+use keystead_state_machine::Outcome;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{CommandAudit, CredentialLink, LinkKind};
 use keystead_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 

@@ -2,9 +2,9 @@
 
 use keystead_audit::Parameters;
 use keystead_crypto::digest::sha256;
-use keystead_state::proto::SealedRootRecord;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::SealedRootRecord;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::{Incarnation, KeyId, NodeId, UnixMillis, lower_hex};
 
 /// Returns the name of the event for a command that a node proposes on its own. What happens to

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use keystead_state::proto::{CertificateRecord, PersonRecord};
-use keystead_state::{CREDENTIALS_VERSION, Credential, IdentityUse, PEOPLE_VERSION, View};
+use keystead_state_machine::proto::{CertificateRecord, PersonRecord};
+use keystead_state_machine::{CREDENTIALS_VERSION, Credential, IdentityUse, PEOPLE_VERSION, View};
 use keystead_types::{ClientCertificate, UnixMillis};
 
 use crate::region::RegionServer;

@@ -3,7 +3,7 @@
 use keystead_crypto::CryptoError;
 use keystead_crypto::seal::SealError;
 use keystead_raft::{InitialiseError, NodeMetadataError, OpenError, StartError};
-use keystead_state::proto::Reason;
+use keystead_state_machine::proto::Reason;
 use keystead_types::{AccountId, ChangeOutcome, Region};
 
 /// An error while starting a Region, or while running a command of the operator or the node.

@@ -8,9 +8,9 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use keystead_api::Error;
-use keystead_state::limits::{KEY_USES_PER_COMMAND, MAX_KEY_USE_SKEW_MS};
-use keystead_state::proto::{self, command};
-use keystead_state::{IdentityUse, Key, KeyUse, UsageCounts, View};
+use keystead_state_machine::limits::{KEY_USES_PER_COMMAND, MAX_KEY_USE_SKEW_MS};
+use keystead_state_machine::proto::{self, command};
+use keystead_state_machine::{IdentityUse, Key, KeyUse, UsageCounts, View};
 use keystead_types::{CryptographicOperation, RequestId, UnixMillis};
 
 use crate::region::RegionServer;

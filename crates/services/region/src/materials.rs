@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_api::{Error, messages};
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_crypto::spec;
-use keystead_state::{Key, Material, View, proto};
+use keystead_state_machine::{Key, Material, View, proto};
 use keystead_types::{AccountId, KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 
 use crate::region::{RegionServer, decryption_error};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::{RegionPeer, View};
+use keystead_state_machine::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
 
 /// The properties of a replica key that are not shared with its related keys.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{Region, UnixMillis};
 use parking_lot::{Mutex, MutexGuard};
 

@@ -1,6 +1,6 @@
 //! Renders stored policies. They refer to users and roles by unique id; the output shows ARNs.
 
-use keystead_state::{Policy, View};
+use keystead_state_machine::{Policy, View};
 
 /// Returns the policy text with the current ARNs of users and roles. A deleted principal appears as
 /// its unique id, so that a later principal of the same name is not mistaken for it.

@@ -6,8 +6,8 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{AsText, Commit, Event, key_event, random_event_id};
 use keystead_crypto::random;
 use keystead_raft::{ProposeError, Unavailable};
-use keystead_state::proto::{CommandAudit, Tick, command, outcome};
-use keystead_state::{
+use keystead_state_machine::proto::{CommandAudit, Tick, command, outcome};
+use keystead_state_machine::{
     AUDIT_VERSION, CREDENTIALS_VERSION, Command, Outcome, View, apply, key_events,
     may_cause_key_events, required_version,
 };

@@ -8,7 +8,7 @@ use crate::throttle::RequestQuotas;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quotas {
     /// Limits on the resources in the replicated state.
-    pub resources: keystead_state::Quotas,
+    pub resources: keystead_state_machine::Quotas,
     /// The maximum size of a key policy in bytes. The node that receives the request enforces it,
     /// because the check does not depend on the replicated state.
     pub max_policy_bytes: usize,
@@ -21,7 +21,7 @@ pub struct Quotas {
 impl Default for Quotas {
     fn default() -> Self {
         Self {
-            resources: keystead_state::Quotas::default(),
+            resources: keystead_state_machine::Quotas::default(),
             max_policy_bytes: MAX_KEY_POLICY_BYTES,
             stored_keys_per_key: 100_000,
             requests: RequestQuotas::default(),

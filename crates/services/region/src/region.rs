@@ -13,7 +13,7 @@ use keystead_crypto::random;
 use keystead_net::workloads::WorkloadMapping;
 use keystead_oidc::Issuers;
 use keystead_raft::{Node, Unavailable};
-use keystead_state::{AccessKey, Command, Key, Outcome, View};
+use keystead_state_machine::{AccessKey, Command, Key, Outcome, View};
 use keystead_types::{AccountId, ChangeOutcome, KeyArn, Region};
 use parking_lot::Mutex;
 use zeroize::Zeroizing;

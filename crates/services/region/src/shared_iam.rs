@@ -3,9 +3,9 @@
 use std::sync::{Arc, Weak};
 
 use keystead_api::Error;
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome;
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome;
 
 use crate::region::{AppliedCommand, RegionServer, SharedIam};
 

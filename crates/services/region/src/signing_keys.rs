@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_api::{Error, messages};
 use keystead_sigv4::SigningKey;
-use keystead_state::AccessKey;
+use keystead_state_machine::AccessKey;
 use keystead_types::AccessKeyId;
 use quick_cache::Equivalent;
 use quick_cache::sync::Cache;

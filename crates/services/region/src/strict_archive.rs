@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::material::KeyMaterial;
-use keystead_state::proto::SetStrictArchive;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Key, Material, STRICT_ARCHIVE_VERSION, View};
+use keystead_state_machine::proto::SetStrictArchive;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{Key, Material, STRICT_ARCHIVE_VERSION, View};
 use keystead_types::ChangeOutcome;
 use tokio::time::timeout;
 

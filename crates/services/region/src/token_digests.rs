@@ -3,7 +3,7 @@
 //! The cache admits no caller: each request still finds its access key active in its View.
 
 use keystead_api::Error;
-use keystead_state::AccessKey;
+use keystead_state_machine::AccessKey;
 use keystead_types::AccessKeyId;
 use quick_cache::sync::Cache;
 

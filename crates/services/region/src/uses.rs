@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use foldhash::quality::RandomState;
-use keystead_state::limits::{KEY_USES_PER_COMMAND, MAX_KEY_USE_SKEW_MS};
-use keystead_state::{IdentityUse, KeyUse, View};
+use keystead_state_machine::limits::{KEY_USES_PER_COMMAND, MAX_KEY_USE_SKEW_MS};
+use keystead_state_machine::{IdentityUse, KeyUse, View};
 use keystead_types::{KeyId, UnixMillis};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -178,8 +178,8 @@ fn lock<T>(shard: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use keystead_state::proto::command::Operation;
-    use keystead_state::proto::{self, Command};
+    use keystead_state_machine::proto::command::Operation;
+    use keystead_state_machine::proto::{self, Command};
     use keystead_types::{
         CryptographicOperation, KeySpec, KeyUsage, Origin, RequestId, UnixMillis,
     };
@@ -207,7 +207,7 @@ mod tests {
         let command =
             Command { time_ms, version: 1, operation: Some(operation), ..Command::default() };
         let index = view.applied_index() + 1;
-        let outcome = keystead_state::apply(view, index, &command).unwrap().outcome;
+        let outcome = keystead_state_machine::apply(view, index, &command).unwrap().outcome;
         assert!(!matches!(outcome.result, Some(proto::outcome::Result::Rejected(_))));
     }
 

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keystead_access::pipeline::ServiceError;
 use keystead_api::{Error, ErrorCode, kms};
+use keystead_auth::pipeline::ServiceError;
 use keystead_kms::Input;
 use keystead_kms::operations::Operation;
 use keystead_kms::operations::decrypt::Decrypt;
 use keystead_kms::operations::encrypt::Encrypt;
 use keystead_kms::operations::generate_data_key::GenerateDataKey;
 use keystead_kms::operations::generate_data_key_pair::GenerateDataKeyPair;
-use keystead_state::View;
-use keystead_state::proto::StoredKeyRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::StoredKeyRecord;
 
 use crate::action;
 use crate::scope::{Scope, Step, encryption_context};

@@ -9,5 +9,5 @@ mod cryptography;
 mod scope;
 
 pub use cryptography::{Fetched, MAX_SECRET_BYTES, Use};
-pub use keystead_state::kv::KV_VERSION_MARK;
+pub use keystead_state_machine::kv::KV_VERSION_MARK;
 pub use scope::{CONTEXT_KEY, EVENT_SOURCE, Scope, Services, Step, update_of};

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::ServiceError;
-use keystead_access::planned_request::{Plan, Planned, PlannedRequest};
-use keystead_access::resolve::{Resolver, Target};
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{AuditTrail, Event, Parameters};
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::caller::Caller;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::ServiceError;
+use keystead_auth::planned_request::{Plan, Planned, PlannedRequest};
+use keystead_auth::resolve::{Resolver, Target};
 use keystead_kms::Kms;
 use keystead_policy::Action;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
-use keystead_state::proto::{ChangeStoredKeys, StoredKeyRecord, StoredKeyUpdate};
-use keystead_state::{Key, View};
+use keystead_state_machine::proto::{ChangeStoredKeys, StoredKeyRecord, StoredKeyUpdate};
+use keystead_state_machine::{Key, View};
 use keystead_telemetry::RequestTrace;
 use keystead_types::{AccountId, KeyArn, KeyId, KeyState, UnixMillis};
 
@@ -31,7 +31,7 @@ pub const CONTEXT_KEY: &str = keystead_policy::condition_keys::STORED_KEY_CONTEX
 /// The average size of a stored key that the quota allows.
 const QUOTA_BYTES_PER_KEY: usize = 1024;
 /// An audit record has at most this much of an id. No stored key has a longer one.
-const MAX_RECORDED_BYTES: usize = keystead_state::limits::STORED_KEY_ID_BYTES;
+const MAX_RECORDED_BYTES: usize = keystead_state_machine::limits::STORED_KEY_ID_BYTES;
 
 /// Finds a change on a View, and the result that the client gets once it is made.
 pub type PlanOfChange<'a, T, F> = &'a (dyn Fn(&View) -> Result<(ChangeStoredKeys, T), F> + Sync);

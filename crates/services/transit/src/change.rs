@@ -1,12 +1,12 @@
 //! Changes the state for the routes that are no operation of KMS: those of tokens and of mounts.
 
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::planned_request::{self, PlannedRequest};
 use keystead_api::{Error, ErrorCode};
 use keystead_audit::Event;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::planned_request::{self, PlannedRequest};
 use keystead_region::throttle::Class;
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use crate::call::{EVENT_SOURCE, Output, Services};
 use crate::fault::Fault;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use keystead_access::transit_input::VaultCiphertext;
 use keystead_api::ErrorCode;
+use keystead_auth::transit_input::VaultCiphertext;
 use keystead_crypto::blob::ParsedBlob;
 use keystead_kms::Input;
 use keystead_kms::operations::Operation;

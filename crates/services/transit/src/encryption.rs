@@ -10,7 +10,7 @@ use keystead_kms::Input;
 use keystead_kms::operations::generate_data_key::GenerateDataKey;
 use keystead_kms::operations::generate_data_key_without_plaintext::GenerateDataKeyWithoutPlaintext;
 use keystead_kms::operations::{decrypt, encrypt, re_encrypt};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use serde_json::{Value, json};
 
 use crate::batch::ItemOperation;

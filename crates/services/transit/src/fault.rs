@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use keystead_access::pipeline::ServiceError;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_auth::pipeline::ServiceError;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Fault {

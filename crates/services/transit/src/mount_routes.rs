@@ -1,13 +1,13 @@
 //! The routes below `sys/mounts`, which list, declare, tune and remove mounts.
 
-use keystead_access::caller::Caller;
-use keystead_access::json_service;
 use keystead_api::Error;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::caller::Caller;
+use keystead_auth::json_service;
 use keystead_crypto::digest::sha256;
 use keystead_policy::{Action, action};
-use keystead_state::View;
-use keystead_state::proto::{MountRecord, PutMount, RemoveMount};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{MountRecord, PutMount, RemoveMount};
 use keystead_types::{RequestId, lower_hex};
 use serde_json::{Map, Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccountId, AliasName};
 
 use crate::earlier_behaviour::EarlierBehaviour;

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use bytes::Bytes;
 use http::request::Parts;
-use keystead_access::context::RequestContext;
-use keystead_access::transit_input::TRANSIT_PROTOCOL;
 use keystead_api::Error;
+use keystead_auth::context::RequestContext;
+use keystead_auth::transit_input::TRANSIT_PROTOCOL;
 use keystead_types::RequestId;
 use serde_json::{Map, Value, json};
 

@@ -2,15 +2,15 @@
 //!
 //! Vault's operators choose the path of each method, so the parameters select the method here.
 
-use keystead_access::credentials::Credentials;
 use keystead_api::messages;
 use keystead_api::query::{self, FaultCode, Params, ResponseFormat};
+use keystead_auth::credentials::Credentials;
 use keystead_crypto::bearer_token;
 use keystead_iam::CERTIFICATE_SESSION_SECONDS;
 use keystead_iam::service::SIGN_IN;
 use keystead_net::client_certificate::CertIdentity;
 use keystead_net::workloads;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{IamArn, RootOrUserArn};
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{Method, Uri};
 use keystead_region::clock;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::Region;
 use keystead_types::build_info::VERSION;
 use serde_json::json;

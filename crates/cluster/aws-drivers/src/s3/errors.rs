@@ -6,7 +6,7 @@ use std::{io, iter};
 use aws_credential_types::provider::error::CredentialsError;
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use keystead_net::cause::root_cause;
-use keystead_storage::{ErrorKind, StorageError};
+use keystead_object_store::{ErrorKind, StorageError};
 
 pub(super) fn convert<E: Error + ProvideErrorMetadata + 'static>(
     error: SdkError<E>,

@@ -20,10 +20,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, stream};
 use keystead_background::spawn_blocking;
-use keystead_storage::driver::{
+use keystead_object_store::driver::{
     Contents, Cursor, Download, Driver, ListRequest, Page, ReadRequest, Version,
 };
-use keystead_storage::{ErrorKind, Result, S3Location, StorageError};
+use keystead_object_store::{ErrorKind, Result, S3Location, StorageError};
 use md5::{Digest, Md5};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::View;
-use keystead_state::proto::Tenure;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Tenure;
 
 use super::contents::VerifiedSegment;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use keystead_raft::RECOVERY_ADVICE;
-use keystead_state::proto::{Ancestry, Tenure};
-use keystead_state::{IncarnationClaim, View};
+use keystead_state_machine::proto::{Ancestry, Tenure};
+use keystead_state_machine::{IncarnationClaim, View};
 use keystead_types::Incarnation;
 
 use super::names::SegmentName;

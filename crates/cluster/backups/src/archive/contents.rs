@@ -8,7 +8,7 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{WrappedRootKey, newest_epoch};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::backup::proto::{LogEntry, SegmentHeader};
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use super::names::{ArchiveId, BaseName, SegmentName};
 use super::segment::{Segment, SegmentError};

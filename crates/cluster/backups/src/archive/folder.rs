@@ -3,7 +3,7 @@
 use std::io;
 
 use keystead_crypto::random;
-use keystead_storage::{Storage, Versions};
+use keystead_object_store::{Storage, Versions};
 
 use super::names::{ArchiveId, BASES, BaseName, SEGMENTS, SegmentName};
 use super::segment::HEAD_BYTES;

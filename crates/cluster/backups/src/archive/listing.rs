@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use keystead_storage::{DRAFT_SUFFIX, ErrorKind};
+use keystead_object_store::{DRAFT_SUFFIX, ErrorKind};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::contents::{File, Problem};

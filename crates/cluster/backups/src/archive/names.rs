@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 
 pub const BASES: &str = "bases/";

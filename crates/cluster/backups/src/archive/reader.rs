@@ -10,8 +10,8 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{WrappedRootKey, newest_epoch};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::backup::proto::SegmentHeader;
-use keystead_state::View;
-use keystead_state::proto::Ancestry;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Ancestry;
 use keystead_types::UnixMillis;
 
 use super::contents::File;

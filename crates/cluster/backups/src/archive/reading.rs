@@ -10,8 +10,8 @@ use std::path::Path;
 use futures::{StreamExt, stream};
 use keystead_audit::ArchivedRecords;
 use keystead_crypto::keyring::Keyring;
-use keystead_state::View;
-use keystead_state::proto::ChangeRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::ChangeRecord;
 use keystead_types::UnixMillis;
 
 use super::contents::File;

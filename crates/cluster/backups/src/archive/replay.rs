@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::seal::{WrappedRootKey, newest_epoch};
 use keystead_lifecycle::backup::proto::LogEntry;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChangeRecord, Tenure};
-use keystead_state::{Command, UnknownCommand, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChangeRecord, Tenure};
+use keystead_state_machine::{Command, UnknownCommand, View, apply};
 use keystead_types::UnixMillis;
 use prost::Message;
 

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use keystead_state::IncarnationClaim;
-use keystead_state::proto::Ancestry;
-use keystead_storage::{ErrorKind, Storage};
+use keystead_object_store::{ErrorKind, Storage};
+use keystead_state_machine::IncarnationClaim;
+use keystead_state_machine::proto::Ancestry;
 use keystead_types::{Incarnation, Region};
 
 use super::folder::ArchiveFolder;

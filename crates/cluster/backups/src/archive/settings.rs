@@ -6,10 +6,10 @@ use std::{fmt, io};
 
 use futures::future::select_ok;
 use keystead_background::{Job, JobInstance};
+use keystead_object_store::Storage;
 use keystead_raft::{Node, ReadHold};
 use keystead_region::region::ArchiveLink;
-use keystead_state::View;
-use keystead_storage::Storage;
+use keystead_state_machine::View;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-use keystead_state::View;
-use keystead_state::proto::Tenure;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Tenure;
 use keystead_types::UnixMillis;
 use tokio::time::Instant;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
+use keystead_object_store::{Location, Storage};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::CreateAccount;
-use keystead_state::proto::command::Operation;
-use keystead_storage::{Location, Storage};
+use keystead_state_machine::proto::CreateAccount;
+use keystead_state_machine::proto::command::Operation;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 

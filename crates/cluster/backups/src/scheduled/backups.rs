@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use keystead_atomic_file::Draft;
 use keystead_background::{every, spawn_blocking};
 use keystead_lifecycle::backup;
+use keystead_object_store::remove_if_exists;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_storage::remove_if_exists;
+use keystead_state_machine::View;
 use tokio::time::sleep;
 
 use super::folder::{BackupDir, POLL_INTERVAL, backup_ages, report_removal_failure};

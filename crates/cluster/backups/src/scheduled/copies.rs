@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use keystead_background::spawn_blocking;
+use keystead_object_store::{DRAFT_SUFFIX, ErrorKind, Storage};
 use keystead_region::region::RegionServer;
-use keystead_storage::{DRAFT_SUFFIX, ErrorKind, Storage};
 use tokio::time::{Instant, sleep};
 
 use super::folder::{POLL_INTERVAL, newest_verified_backup, report_removal_failure};

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use keystead_lifecycle::backup::Backup;
 use keystead_region::clock;
-use keystead_state::{ClockLeap, View};
+use keystead_state_machine::{ClockLeap, View};
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 use crate::backup_name::{BackupName, parse_creation_time, parse_name};

@@ -18,7 +18,7 @@ use keystead_crypto::chunked::{DecryptingReader, EncryptingWriter, StreamContext
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::seal::{self, SealError, WrappedRootKey};
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 use prost::Message;
 

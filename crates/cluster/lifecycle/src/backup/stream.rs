@@ -7,7 +7,7 @@ use futures::Stream;
 use futures::stream::unfold;
 use keystead_background::spawn_blocking;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use tokio::sync::mpsc::{Sender, channel};
 
 /// The maximum number of chunks queued for the client. A slow client delays only the backup.

@@ -6,8 +6,8 @@ use keystead_crypto::seal::{Seal, SealError};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::materials::KeyAttributes;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{self, command::Operation};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{self, command::Operation};
 use keystead_types::{KeySpec, KeyUsage, Origin};
 
 use super::*;
@@ -101,7 +101,7 @@ async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
 #[tokio::test]
 async fn a_replaced_root_key_cannot_write_a_backup_of_the_later_state() {
     let (region, seal) = region_with_keys().await;
-    let raise = proto::RaiseVersion { version: keystead_state::LINEAGE_VERSION };
+    let raise = proto::RaiseVersion { version: keystead_state_machine::LINEAGE_VERSION };
     region.propose_system_checked(Operation::RaiseVersion(raise)).await.unwrap();
     let replaced = region.keyring().copy_up_to_root_epoch(0);
     let prepared = PreparedChanges::default();

@@ -8,7 +8,7 @@
 //! missed a step could not connect to the others again.
 
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::proto::{self, command};
 
 use super::ca::{CaError, ClusterCa};
 use super::identity::{IdentityFileError, ensure_ca};

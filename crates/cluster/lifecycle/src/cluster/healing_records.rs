@@ -9,9 +9,9 @@ use keystead_audit::{Event, Parameters};
 use keystead_raft::{HealingAct, HealingOptions, Member};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChangeRemovedDisks, RemovedDisk};
-use keystead_state::{FORMER_MEMBERS_VERSION, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChangeRemovedDisks, RemovedDisk};
+use keystead_state_machine::{FORMER_MEMBERS_VERSION, View};
 use keystead_types::NodeId;
 
 /// A voter that has been silent for `dead_after` loses its vote to a successor.

@@ -14,7 +14,7 @@ use keystead_raft::peer::{ClusterIdentity, IdentityError, NodeTlsIdentity};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::proto::{self, command};
 use keystead_types::{NodeId, UnixMillis};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use zeroize::Zeroizing;

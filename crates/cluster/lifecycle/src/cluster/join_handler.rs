@@ -15,8 +15,8 @@ use keystead_raft::peer::{ClaimantId, OutgoingState, StateCaller, is_sealed_at};
 use keystead_raft::{AddressHolder, Confirmed, MemberClaim, NotConfirmed};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::FORMER_MEMBERS_VERSION;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::FORMER_MEMBERS_VERSION;
+use keystead_state_machine::proto::{self, command};
 use keystead_types::NodeId;
 use tokio::time::timeout;
 

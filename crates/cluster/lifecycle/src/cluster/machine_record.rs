@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use keystead_background::every;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{MachineRecord, RecordMachine};
-use keystead_state::{PEER_ENDPOINTS_VERSION, SETUP_VERSION};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{MachineRecord, RecordMachine};
+use keystead_state_machine::{PEER_ENDPOINTS_VERSION, SETUP_VERSION};
 use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

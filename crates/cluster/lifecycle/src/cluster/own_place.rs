@@ -12,7 +12,7 @@ use keystead_raft::{
     Node, Predecessor, next_enrol_step,
 };
 use keystead_region::region::RegionServer;
-use keystead_state::SETUP_VERSION;
+use keystead_state_machine::SETUP_VERSION;
 use keystead_types::NodeId;
 
 use super::former_ids::{FormerIds, IdEnd};

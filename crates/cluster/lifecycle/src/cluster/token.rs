@@ -13,7 +13,7 @@ use keystead_crypto::digest::sha256;
 use keystead_crypto::{CryptoError, random};
 use keystead_raft::peer::join::JoinSecret;
 use keystead_region::region::RegionServer;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 use keystead_types::{NodeId, UnixMillis};
 use zeroize::Zeroizing;
 

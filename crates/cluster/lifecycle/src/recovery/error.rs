@@ -5,7 +5,7 @@ use std::io;
 use keystead_crypto::CryptoError;
 use keystead_raft::{NodeMetadataError, OpenError};
 use keystead_region::error::RegionError;
-use keystead_state::{UnknownCommand, proto};
+use keystead_state_machine::{UnknownCommand, proto};
 use keystead_types::KeyId;
 
 use crate::backup::BackupError;

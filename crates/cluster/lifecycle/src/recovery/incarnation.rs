@@ -8,9 +8,9 @@ use keystead_raft::traits::{Clock, Store};
 use keystead_raft::{Member, NodeMetadata, offline};
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::clock::ServerClock;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, ChooseHistory, Command, IncarnationCause, outcome};
-use keystead_state::{Key, LINEAGE_VERSION, apply, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, ChooseHistory, Command, IncarnationCause, outcome};
+use keystead_state_machine::{Key, LINEAGE_VERSION, apply, required_version};
 use keystead_types::{Incarnation, KeyId, NodeId, UnixMillis};
 
 use super::error::RecoveryError;

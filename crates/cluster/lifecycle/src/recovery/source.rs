@@ -14,8 +14,8 @@ use keystead_raft::traits::Store;
 use keystead_raft::{NodeMetadata, RocksStore, SnapshotStore};
 use keystead_region::error::RegionError;
 use keystead_region::materials::material_binding;
-use keystead_state::proto::{self, Command, command};
-use keystead_state::{Key, StoredKeys, View, apply};
+use keystead_state_machine::proto::{self, Command, command};
+use keystead_state_machine::{Key, StoredKeys, View, apply};
 
 use super::error::RecoveryError;
 use crate::backup::{self, Backup};

@@ -15,8 +15,8 @@ use keystead_net::certificate_facts::CertificateFacts;
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::{DropNodeIssuers, NodeIssuer};
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::{DropNodeIssuers, NodeIssuer};
 use zeroize::Zeroizing;
 
 use super::error::RenewalError;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use keystead_net::certificate_facts::{CertificateFacts, machine_time};
 use keystead_net::tls::{ServedChain, TlsIdentity};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::NodeIssuer;
-use keystead_state::proto::change_renewal::Change;
+use keystead_state_machine::proto::NodeIssuer;
+use keystead_state_machine::proto::change_renewal::Change;
 use keystead_types::UnixMillis;
 use rcgen::{GeneralSubtree, Issuer, KeyPair, NameConstraints};
 use tempfile::TempDir;
@@ -347,7 +347,7 @@ async fn a_machine_that_has_lost_its_data_directory_serves_its_last_renewal() {
 
 #[test]
 fn release_0_6_never_meets_a_change_that_it_does_not_know() {
-    let version = |change| keystead_state::required_version(&operation(change));
+    let version = |change| keystead_state_machine::required_version(&operation(change));
     assert_eq!(version(Change::AddNodeIssuer(NodeIssuer::default())), 13);
     assert_eq!(version(Change::DropNodeIssuers(Default::default())), 14);
     assert_eq!(version(Change::RecordNodeCertificate(Default::default())), 14);

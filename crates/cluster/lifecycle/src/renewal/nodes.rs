@@ -15,9 +15,9 @@ use keystead_net::validity::Validity;
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::NodeCertificate;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::{LOCAL_ISSUERS_VERSION, View};
+use keystead_state_machine::proto::NodeCertificate;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::{LOCAL_ISSUERS_VERSION, View};
 use keystead_types::UnixMillis;
 use parking_lot::Mutex;
 

@@ -8,9 +8,9 @@ use keystead_net::certificate_facts::{
     CertificateFacts, KIT_OPERATOR_CA, OPERATOR_ISSUER, machine_time,
 };
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::{
+use keystead_state_machine::View;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::{
     OperatorExpiry, OperatorRenewal, RenewOperator, RenewalRecord, WrappedCa,
 };
 use keystead_types::UnixMillis;

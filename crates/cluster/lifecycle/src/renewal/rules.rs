@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use keystead_background::{Next, spawn_blocking};
 use keystead_net::certificate_facts::CertificateFacts;
-use keystead_state::proto::ChangeRenewal;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::command::Operation;
-use keystead_state::{RENEWAL_VERSION, View};
+use keystead_state_machine::proto::ChangeRenewal;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{RENEWAL_VERSION, View};
 use keystead_types::{Incarnation, UnixMillis};
 
 use super::error::RenewalError;

@@ -6,7 +6,7 @@ use keystead_crypto::keyring::Purpose;
 use keystead_crypto::random;
 use keystead_net::certificate_facts::{CertificateFacts, NODE_SUBJECT, OPERATOR_ISSUER};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::WrappedCa;
+use keystead_state_machine::proto::WrappedCa;
 use keystead_types::{UnixMillis, lower_hex};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use keystead_crypto::seal::Seal;
 use keystead_net::certificate_facts::{CertificateFacts, machine_time};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{MachineRecord, RecordMachine, RenewalRecord, SetOperatorExcluded};
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{
+    MachineRecord, RecordMachine, RenewalRecord, SetOperatorExcluded,
+};
 use keystead_types::UnixMillis;
 use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 

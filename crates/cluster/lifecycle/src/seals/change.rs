@@ -8,8 +8,8 @@ use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command;
-use keystead_state::{Command, proto as state};
+use keystead_state_machine::proto::command;
+use keystead_state_machine::{Command, proto as state};
 use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, PreparedChanges, SealChangeError, SecretCollector};

@@ -9,7 +9,7 @@ use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_crypto::seal::shares::Share;
 use keystead_region::change_record::ChangeRecord;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use zeroize::Zeroizing;

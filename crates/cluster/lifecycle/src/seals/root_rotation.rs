@@ -17,8 +17,8 @@ use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, passphras
 use keystead_crypto::{fips, random};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{self, command};
 use keystead_types::{NodeId, lower_hex};
 use zeroize::Zeroizing;
 

@@ -1,6 +1,6 @@
 //! Which endpoints of a peer follow its members, and which stay.
 
-use keystead_state::RegionPeer;
+use keystead_state_machine::RegionPeer;
 use keystead_types::{ClusterId, UnixMillis};
 
 use super::fixture::REGION_B;

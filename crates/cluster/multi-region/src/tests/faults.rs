@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, RegionPeer};
+use keystead_state_machine::{Key, RegionPeer};
 use keystead_types::{KeyId, KeyState};
 use parking_lot::Mutex;
 

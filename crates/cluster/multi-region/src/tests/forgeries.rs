@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use keystead_state::{RegionPeer, View};
+use keystead_state_machine::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
 use parking_lot::Mutex;
 use prost::Message;

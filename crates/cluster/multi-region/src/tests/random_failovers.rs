@@ -9,7 +9,7 @@ use fastrand::Rng;
 use keystead_crypto::blob::{self, ParsedBlob};
 use keystead_crypto::context::CanonicalContext;
 use keystead_region::region::RegionServer;
-use keystead_state::RegionPeer;
+use keystead_state_machine::RegionPeer;
 use keystead_types::{KeyId, KeyState};
 
 use super::fixture::{

@@ -3,9 +3,9 @@
 use keystead_crypto::keyring::{Keyring, RootKey};
 use keystead_lifecycle::recovery::{Beginning, NewIdentity, RecoverySource};
 use keystead_raft::offline::{Doubts, KnownMember};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, ChooseHistory, IncarnationCause, outcome};
-use keystead_state::{CLUSTER_VERSION, Command, View, apply, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, ChooseHistory, IncarnationCause, outcome};
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, apply, required_version};
 use keystead_types::{Incarnation, NodeId};
 
 use crate::{Claim, History, NodeReport, Plan, Source, SourceKind, Survey};

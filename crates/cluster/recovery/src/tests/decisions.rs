@@ -1,7 +1,7 @@
 //! Histories that an operator has given up, and drills.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChooseHistory, IncarnationCause};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChooseHistory, IncarnationCause};
 
 use super::cluster::{
     Cluster, idle_node, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{IncarnationCause, RaiseVersion, RevokeSessions, Tick};
-use keystead_state::{CLUSTER_VERSION, LINEAGE_VERSION};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{IncarnationCause, RaiseVersion, RevokeSessions, Tick};
+use keystead_state_machine::{CLUSTER_VERSION, LINEAGE_VERSION};
 use keystead_types::UnixMillis;
 
 use super::cluster::{

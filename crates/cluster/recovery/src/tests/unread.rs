@@ -1,7 +1,7 @@
 //! Sources that cannot be read, and sources of several clusters.
 
-use keystead_state::CLUSTER_VERSION;
-use keystead_storage::{ErrorKind, StorageError};
+use keystead_object_store::{ErrorKind, StorageError};
+use keystead_state_machine::CLUSTER_VERSION;
 
 use super::cluster::{Cluster, idle_node, plan_for, proposal, serving_node, survey_of_archives};
 use crate::inventory::problem_of;

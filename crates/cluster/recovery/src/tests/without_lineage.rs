@@ -1,8 +1,8 @@
 //! States of cluster version 11, whose log indexes cannot show a fork.
 
 use keystead_raft::{DiskVerdict, Fork};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{BeginIncarnation, IncarnationCause, Tick};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{BeginIncarnation, IncarnationCause, Tick};
 
 use super::cluster::{
     Cluster, idle_node, listed_revocations, plan_for, proposal, serving_node, survey_of_archives,

@@ -8,7 +8,7 @@ use keystead_cluster_client::stored_keys as api;
 use keystead_review_api::stored_keys::{
     DestroyStoredKey, ListStoredKeys, RestoreStoredKey, StoredKey,
 };
-use keystead_state::limits::STORED_KEY_WAITING_DAYS;
+use keystead_state_machine::limits::STORED_KEY_WAITING_DAYS;
 use keystead_terminal::output::{self, escape_controls};
 use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::UnixMillis;

@@ -18,7 +18,7 @@ use keystead_crypto::seal::Seal;
 use keystead_install::ConfigArguments;
 use keystead_lifecycle::backup::Backup;
 use keystead_server::reinterpreted_statements;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_section};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::lower_hex;
@@ -350,7 +350,7 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: OutputFormat) -
         found.map(|(_, view, _)| view)
     };
     let (first, second) = (read(first, paths[0])?, read(second, paths[1])?);
-    let row = |found: keystead_state::Difference| {
+    let row = |found: keystead_state_machine::Difference| {
         let difference = match (found.in_first, found.in_second) {
             (true, true) => "differs",
             (true, false) => "only in first",

@@ -8,7 +8,7 @@ use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_admin_api::proto;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_audit_client::ask;
-use keystead_state::TRAILS_VERSION;
+use keystead_state_machine::TRAILS_VERSION;
 use keystead_terminal::output::{escape_controls, print_json_result, print_result};
 use keystead_terminal::prompt::eprint_line;
 use serde_json::json;

@@ -7,7 +7,7 @@ use keystead_admin_api::proto::{SetupRequest, SetupResponse};
 use keystead_config::Config;
 use keystead_install::ConfigArguments;
 use keystead_install::install::{adopt_settings, print_setup};
-use keystead_state::proto::SetupRecord;
+use keystead_state_machine::proto::SetupRecord;
 use keystead_terminal::output::{OutputFormat, print_escaped, print_json_result, print_object};
 use keystead_types::NodeId;
 use prost::Message;

@@ -11,7 +11,7 @@ use keystead_config::Config;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal};
 use keystead_install::SecretArguments;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::prompt::eprint_line;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use serde_json::{Value, json};
 
 /// Returns the lines of the notice. There are none if the state has no live token.

@@ -8,7 +8,7 @@ use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_raft::offline::Doubts;
 use keystead_raft::{DiskVerdict, RolledBack};
 use keystead_recovery::{SourceKind, Survey};
-use keystead_state::proto::IncarnationCause;
+use keystead_state_machine::proto::IncarnationCause;
 use keystead_terminal::output::{escape_controls, print_line};
 use keystead_terminal::prompt::{confirm, eprint_line};
 

@@ -3,15 +3,17 @@
 use std::path::{self, Path};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_access::administrators::Ending;
 use keystead_admin_api::client::{AdminClient, IntoMessage, is_unknown_call};
 use keystead_admin_api::proto::{DismissRevocationsRequest, RepeatRevocationsRequest};
+use keystead_auth::administrators::Ending;
 use keystead_lifecycle::backup::Backup;
 use keystead_recovery::{History, SourceKind};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChangeRevocationAdvice, Command, LeftRevocations};
-use keystead_state::salvage::{Cause, KeptCredential, MAX_SPARED, Repetition, RepetitionPlan};
-use keystead_state::{Credential, REPEATED_REVOCATIONS_VERSION, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChangeRevocationAdvice, Command, LeftRevocations};
+use keystead_state_machine::salvage::{
+    Cause, KeptCredential, MAX_SPARED, Repetition, RepetitionPlan,
+};
+use keystead_state_machine::{Credential, REPEATED_REVOCATIONS_VERSION, View};
 use keystead_terminal::output::{escape_controls, print_result, print_section};
 use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::{AccountId, CredentialId};

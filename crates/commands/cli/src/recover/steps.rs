@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use keystead_config::Config;
 use keystead_install::packaged_service::is_run_by_install;
 use keystead_recovery::{Action, Plan, Problem, Shortfall, SourceKind, Survey};
-use keystead_state::RecordId;
-use keystead_state::salvage::{Loss, repeating_command};
+use keystead_state_machine::RecordId;
+use keystead_state_machine::salvage::{Loss, repeating_command};
 use keystead_types::KeyState;
 
 use super::chart_steps::ChartAdvice;

@@ -8,9 +8,9 @@ use keystead_lifecycle::recovery::RecoverySource;
 use keystead_recovery::{
     Action, History, Plan, Problem, Shortfall, Source, SourceKind, Survey, Unread,
 };
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{CLUSTER_VERSION, Command, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, apply};
 use keystead_types::{KeyId, KeySpec, KeyUsage, Origin};
 
 use super::chart_steps::ChartAdvice;

@@ -22,9 +22,9 @@ use keystead_raft::peer::GrpcTransport;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::proto;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto;
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::UserId;
 use serde::{Deserialize, Serialize};
 

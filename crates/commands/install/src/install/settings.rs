@@ -8,7 +8,7 @@ use keystead_config::{Config, shared};
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::recovery::StoppedNode;
 use keystead_raft::{NodeMetadata, RocksStore};
-use keystead_state::proto::SetupRecord;
+use keystead_state_machine::proto::SetupRecord;
 use keystead_terminal::output::print_escaped;
 use prost::Message;
 

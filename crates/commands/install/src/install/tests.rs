@@ -201,7 +201,7 @@ fn adopted_settings_are_no_edits_and_outlast_later_folders() {
     let disk = Disk::new();
     disk.install(&folder_for(&["a"], 1));
     let settings = BTreeMap::from([("transit.account".into(), "111122223333".into())]);
-    let record = keystead_state::proto::SetupRecord { settings, ..Default::default() };
+    let record = keystead_state_machine::proto::SetupRecord { settings, ..Default::default() };
     assert_eq!(adopt_settings(&disk.path(CONFIG_FILE), &record).unwrap(), ["transit.account"]);
     assert_eq!(disk.path(CONFIG_FILE).metadata().unwrap().mode() & 0o777, 0o644);
     assert!(!disk.install(&folder_for(&["a"], 2)).needs_restart);

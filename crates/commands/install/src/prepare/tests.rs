@@ -426,7 +426,10 @@ fn open_frozen(commit: &str) -> (Kit, MachineSecrets) {
 
     let laptop = Laptop::new();
     let mut tar = std::process::Command::new("tar");
-    tar.arg("-xzf").arg(format!("../../../tests/data/{commit}.tar.gz")).arg("-C").arg(laptop.0.path());
+    tar.arg("-xzf")
+        .arg(format!("../../../tests/data/{commit}.tar.gz"))
+        .arg("-C")
+        .arg(laptop.0.path());
     assert!(tar.args(["prepared", "seal.key"]).status().unwrap().success());
     let kit: Kit = decrypt(&laptop, "prod/recovery-kit.txt");
     let seal_file = fs::read(laptop.path("seal.key")).unwrap();

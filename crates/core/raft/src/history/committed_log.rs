@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use keystead_state::View;
+use keystead_state_machine::View;
 use openraft::EntryPayload;
 
 use crate::history::landmark::Landmark;

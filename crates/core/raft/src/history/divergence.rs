@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
-use keystead_state::StateDigest;
+use keystead_state_machine::StateDigest;
 use keystead_types::NodeId;
 
 use crate::blocking::run_maybe_blocking;

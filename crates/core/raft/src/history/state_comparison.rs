@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures::future;
 use keystead_background::{every, idle};
-use keystead_state::StateDigest;
+use keystead_state_machine::StateDigest;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;

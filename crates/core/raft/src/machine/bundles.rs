@@ -9,7 +9,7 @@
 
 use std::io;
 
-use keystead_state::{RowChange, is_change_record};
+use keystead_state_machine::{RowChange, is_change_record};
 use prost::Message;
 
 use crate::codec::Codec;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use keystead_state::StateDigest;
+use keystead_state_machine::StateDigest;
 
 /// How many digests are kept. Members further apart than this many entries cannot compare states.
 const MAX_DIGESTS: usize = 32_768;

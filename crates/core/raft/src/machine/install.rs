@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use super::snapshot::{self, SnapshotStore};
 use super::{AppliedPosition, rows};

@@ -7,7 +7,9 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::{io, thread};
 
-use keystead_state::{LOAD_PHASES, ParsedRow, RowParser, UnreadableState, View, ViewLoader};
+use keystead_state_machine::{
+    LOAD_PHASES, ParsedRow, RowParser, UnreadableState, View, ViewLoader,
+};
 use parking_lot::Mutex;
 
 use super::rows::read_position;

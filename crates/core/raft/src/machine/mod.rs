@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use keystead_state::{Applied, Command, RowChange, StateDigest, View};
+use keystead_state_machine::{Applied, Command, RowChange, StateDigest, View};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message;
@@ -277,7 +277,8 @@ fn apply_command(
         io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {why}"))
     };
     let mut apply = |command: &Command| {
-        keystead_state::apply(view, index, command).map_err(|error| unknown(error.to_string()))
+        keystead_state_machine::apply(view, index, command)
+            .map_err(|error| unknown(error.to_string()))
     };
     if let Some(command) = codec.own_commands.take(proposal) {
         return apply(&command);

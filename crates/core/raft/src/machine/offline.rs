@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use keystead_crypto::keyring::Keyring;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::NodeId;
 use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
@@ -165,12 +165,13 @@ pub fn tamper(
     format: &NodeMetadata,
     store: &dyn Store,
     keyring: Arc<Keyring>,
-    command: &keystead_state::Command,
-) -> io::Result<keystead_state::Outcome> {
+    command: &keystead_state_machine::Command,
+) -> io::Result<keystead_state_machine::Outcome> {
     let codec = Codec::new(keyring, format.cluster_id);
     let (_, mut view) = load::load(store, &codec)?;
     let index = view.applied_index();
-    let applied = keystead_state::apply(&mut view, index, command).map_err(io::Error::other)?;
+    let applied =
+        keystead_state_machine::apply(&mut view, index, command).map_err(io::Error::other)?;
     let (mut changes, mut batch) = (rows::PendingRowChanges::default(), Batch::default());
     changes.extend(applied.changes);
     changes.write_to(&mut batch, store, &codec, view.cluster_version())?;

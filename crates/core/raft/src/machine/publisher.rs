@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use keystead_state::{StateDigest, View};
+use keystead_state_machine::{StateDigest, View};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 

@@ -9,7 +9,7 @@
 use std::io::{self, BufWriter};
 use std::sync::Arc;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use openraft::EntryPayload;
 use tokio::sync::RwLock;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use keystead_state::{ROW_BUNDLES_VERSION, RowChange, View};
+use keystead_state_machine::{ROW_BUNDLES_VERSION, RowChange, View};
 
 use super::{AppliedPosition, bundles};
 use crate::codec::Codec;

@@ -7,7 +7,7 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_state::RowChange;
+use keystead_state_machine::RowChange;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::AppliedPosition;

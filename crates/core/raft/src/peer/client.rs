@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::{self, Either};
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt, stream};
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::{Outcome, StateDigest};
+use keystead_state_machine::{Outcome, StateDigest};
 use keystead_types::{Incarnation, NodeId, UnixMillis};
 use openraft::errors::{NetworkError, Unreachable};
 use openraft::raft::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::Outcome;
+use keystead_state_machine::Outcome;
 use keystead_types::NodeId;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,

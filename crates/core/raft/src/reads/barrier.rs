@@ -22,7 +22,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use keystead_background::spawn_for_request;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;

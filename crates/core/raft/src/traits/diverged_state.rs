@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::{fmt, io};
 
-use keystead_state::View;
+use keystead_state_machine::View;
 
 pub trait DivergedStateStore: Send + Sync + fmt::Debug + 'static {
     /// Writes `view` and its Raft `term` durably to a file identified by `name`, and returns the

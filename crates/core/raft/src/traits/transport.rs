@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::{Outcome, StateDigest};
+use keystead_state_machine::{Outcome, StateDigest};
 use keystead_types::{Incarnation, NodeId, UnixMillis};
 
 use crate::requests::{

@@ -8,9 +8,9 @@ use fastrand::Rng;
 use futures::future::try_join_all;
 use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{Node, SimStore};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{CommandAudit, RaiseVersion, ReleaseChanges};
-use keystead_state::{Command, ROW_BUNDLES_VERSION, is_change_record};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{CommandAudit, RaiseVersion, ReleaseChanges};
+use keystead_state_machine::{Command, ROW_BUNDLES_VERSION, is_change_record};
 
 use crate::common::{TestCluster, command, is_done, rows, tick};
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use crate::common::{TestCluster, command, create_account, is_done, rows, test_deadline};
 use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{EraseError, MinFreeSpace, Node, RocksStore, SnapshotStore};
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{
     CreateKey, DeleteMaterial, ImportMaterial, KeyRef, MaterialRecord, RecordErased, outcome,
 };
 use keystead_types::{KeySpec, KeyUsage, Origin};

@@ -8,9 +8,9 @@ use keystead_crypto::keyring::{DomainKey, Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{self, Seal};
 use keystead_raft::traits::{Column, Order, Row, Store};
 use keystead_raft::{MemStore, NodeMetadata};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{DomainKeyRecord, RotateRoot};
-use keystead_state::{Command, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{DomainKeyRecord, RotateRoot};
+use keystead_state_machine::{Command, required_version};
 
 fn state_rows(store: &MemStore) -> Vec<Row> {
     let all = (Bound::Unbounded, Bound::Unbounded);

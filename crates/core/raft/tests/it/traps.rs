@@ -20,9 +20,9 @@ use keystead_raft::{
     InitialiseError, Node, NodeMetadataError, ProposeError, SimStore, SnapshotStore, Timings,
     Unavailable,
 };
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{CreateAccount, Reason, outcome};
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{CreateAccount, Reason, outcome};
 use std::ops::Bound;
 use tempfile::TempDir;
 use tokio::time::{Instant, timeout};
@@ -47,7 +47,7 @@ async fn restart_after_crash(cluster: &TestCluster, store: &SimStore, survivors:
 fn spawn_proposal(
     node: &SharedNode,
     command: Command,
-) -> tokio::task::JoinHandle<Result<(keystead_state::Outcome, u64), ProposeError>> {
+) -> tokio::task::JoinHandle<Result<(keystead_state_machine::Outcome, u64), ProposeError>> {
     let node = Arc::clone(node);
     tokio::spawn(async move { node.propose(command).await })
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{Node, SimStore, SnapshotStore, offline};
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::command::Operation;
 
 use crate::common::{TestCluster, check_state, create_account, rows};
 

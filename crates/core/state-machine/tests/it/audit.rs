@@ -1,9 +1,9 @@
 //! The state keeps the audit record of each command that takes effect, once.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::key_event::Kind;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{AUDIT_VERSION, Command, limits};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::key_event::Kind;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{AUDIT_VERSION, Command, limits};
 
 use crate::common::*;
 

@@ -1,7 +1,7 @@
 //! The members' certificate authority is replaced in steps, so that no member is locked out.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
 
 use crate::common::{TestNode, create_ca, done, rejected};
 

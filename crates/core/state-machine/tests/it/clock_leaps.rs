@@ -1,7 +1,7 @@
 //! A leap of the replicated clock shortens no waiting period.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::{Command, proto};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{Command, proto};
 use keystead_types::KeyState;
 use proptest::prelude::*;
 

@@ -1,11 +1,13 @@
 //! Tests for the origins, the listing and the revocation of credentials.
 
-use keystead_state::limits::{ANCESTORS_PER_CREDENTIAL, SESSION_REVOCATION_RETENTION_MS};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::revoke_credentials::Target;
-use keystead_state::proto::{self, CertificateRecord, CredentialLink, Reason, RevokeCredentials};
-use keystead_state::{Command, Credential, CredentialMarker, CredentialStatus};
+use keystead_state_machine::limits::{ANCESTORS_PER_CREDENTIAL, SESSION_REVOCATION_RETENTION_MS};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::revoke_credentials::Target;
+use keystead_state_machine::proto::{
+    self, CertificateRecord, CredentialLink, Reason, RevokeCredentials,
+};
+use keystead_state_machine::{Command, Credential, CredentialMarker, CredentialStatus};
 use keystead_types::{ClientCertificate, CredentialId, UnixMillis};
 
 use crate::common::iam::OWNER;

@@ -1,8 +1,8 @@
 //! Tests for lost key material and the nodes' erasure reports.
 
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, ImportIntent, Reason};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, ImportIntent, Reason};
 use keystead_types::{NodeId, Origin};
 
 const NODE_A: NodeId = NodeId(1);

@@ -2,9 +2,9 @@
 
 use crate::common::iam::*;
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{limits, policy_size};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{limits, policy_size};
 
 /// Sets the name and id of a create operation, for more ids than [`user_id`] can produce.
 fn with_id_and_name(operation: Operation, number: usize, name: &str) -> Operation {

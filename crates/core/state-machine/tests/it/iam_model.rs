@@ -9,8 +9,10 @@ use crate::common::iam::{
     self, ACCESS_KEY_IDS, Author, ENTITY_COUNT, GROUPS, POLICIES, ROLES, USERS,
 };
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Command, Group, ManagedPolicy, Permissions, PolicyUse, Role, User, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{
+    Command, Group, ManagedPolicy, Permissions, PolicyUse, Role, User, View,
+};
 use keystead_types::UserName;
 use proptest::prelude::*;
 
@@ -65,8 +67,9 @@ fn model_role(role: &Role) -> ModelRole {
 }
 
 fn model_policy(policy: &ManagedPolicy) -> ModelPolicy {
-    let version =
-        |v: &keystead_state::PolicyVersion| (v.number, (v.policy.text.clone(), v.created.0));
+    let version = |v: &keystead_state_machine::PolicyVersion| {
+        (v.number, (v.policy.text.clone(), v.created.0))
+    };
     ModelPolicy {
         id: policy.id.to_string(),
         account: policy.account.number(),
@@ -133,7 +136,8 @@ fn check_role(view: &View, model: &Model, number: u8) {
     assert_eq!(role.rights_removed_at, model.rights_removed_at(&known.id));
     let valid_after = model.sessions_valid_after.get(&known.id).copied().unwrap_or_default();
     assert_eq!(role.sessions_valid_after.0, valid_after);
-    let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
+    let named =
+        |policy: keystead_state_machine::NamedPolicy| (policy.name, policy.policy.text.clone());
     let own = view.principal_policies(&known.id).unwrap();
     let inline = known.permissions.inline.iter();
     let mut expected: Vec<_> =
@@ -215,7 +219,8 @@ fn check_lists(view: &View, model: &Model, owner: u64) {
 fn check_user(view: &View, model: &Model, user: &ModelUser) {
     check_access_keys(view, model, user.account, Some(&user.id));
     let there = view.user(&user.id.parse().unwrap()).unwrap();
-    let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
+    let named =
+        |policy: keystead_state_machine::NamedPolicy| (policy.name, policy.policy.text.clone());
     let policies: Vec<_> = view.user_policies(there).into_iter().map(named).collect();
     assert_eq!(policies, model.identity_policies(user));
     let boundary = user.boundary.as_ref().map(|id| model.policies[id].arn_and_default_document());
@@ -279,7 +284,7 @@ proptest! {
 
 #[test]
 fn random_commands_reach_every_outcome() {
-    use keystead_state::proto::Reason;
+    use keystead_state_machine::proto::Reason;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
     // These limits need more entities than the random commands create. Each has its own test.

@@ -3,9 +3,9 @@
 
 use crate::common::iam::*;
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::{Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::{Command, View};
 
 /// Creates alice (access key AKIA0, policy "write", boundary "all", group "devs" with "read") and
 /// bob (access key AKIA1, policy "touch", boundary "bound", group "ops" with "look").
@@ -245,7 +245,7 @@ fn an_inactive_access_key_counts_towards_the_limit() {
     let mut replica = node_with_iam_fixture();
     replica.run(update_access_key("alice", "AKIA0", false));
     replica.run(create_access_key("alice", "AKIA3"));
-    let limit = rejected(keystead_state::proto::Reason::AccessKeyLimit);
+    let limit = rejected(keystead_state_machine::proto::Reason::AccessKeyLimit);
     assert_eq!(replica.run(create_access_key("alice", "AKIA4")), limit);
     let key = replica.view.access_key(&"AKIA0".parse().unwrap()).unwrap();
     assert!(!key.active);
@@ -284,7 +284,7 @@ fn operations_on_spare_policy() -> Vec<Operation> {
         create_version("spare", "[4]", false),
         delete_version("spare", 1),
         set_default_version("spare", 1),
-        Operation::CreateUser(keystead_state::proto::CreateUser {
+        Operation::CreateUser(keystead_state_machine::proto::CreateUser {
             boundary: "spare".into(),
             ..new_user(9, "new")
         }),
@@ -343,7 +343,7 @@ fn commands_are_stale_after_a_user_is_recreated_with_the_same_name() {
 #[test]
 fn malformed_user_ids_are_rejected_and_unknown_principals_are_ignored() {
     let mut replica = node_with_iam_fixture();
-    let malformed = rejected(keystead_state::proto::Reason::Malformed);
+    let malformed = rejected(keystead_state_machine::proto::Reason::Malformed);
     for user_id in ["alice", "AIDA", &group_id(0)] {
         let ask = Command { user_id: user_id.into(), ..command(0, set_description(1, "x")) };
         assert_eq!(replica.apply_command(&ask), malformed);

@@ -1,10 +1,10 @@
 //! Tests for importing, deleting, expiring and reimporting key material.
 
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, ImportIntent, Reason};
-use keystead_state::{Command, Key, Material, MaterialState};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, ImportIntent, Reason};
+use keystead_state_machine::{Command, Key, Material, MaterialState};
 use keystead_types::{KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 
 /// Key material numbers.
@@ -264,7 +264,8 @@ fn key_is_pending_import_until_all_used_material_is_reimported() {
         record.state = KeyState::Enabled.code().into();
         (row, record.encode_to_vec())
     });
-    replica.view = keystead_state::View::from_rows(rows, replica.view.applied_index()).unwrap();
+    replica.view =
+        keystead_state_machine::View::from_rows(rows, replica.view.applied_index()).unwrap();
     assert_eq!(
         replica.run(delete_material(1, Some(FIRST_MATERIAL))),
         material_deleted(FIRST_MATERIAL)

@@ -1,8 +1,8 @@
 //! Tests for concurrent commands on custom key stores.
 
-use keystead_state::Backend;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Connection, Reason};
+use keystead_state_machine::Backend;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Connection, Reason};
 use keystead_types::{KeyState, Origin};
 
 use crate::common::*;

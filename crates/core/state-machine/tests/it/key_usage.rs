@@ -1,10 +1,10 @@
 //! Tests for the nodes' reports of key usage.
 
 use crate::common::*;
-use keystead_state::View;
-use keystead_state::limits::KEY_USES_PER_COMMAND;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::View;
+use keystead_state_machine::limits::KEY_USES_PER_COMMAND;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
 use keystead_types::{CryptographicOperation, UnixMillis};
 
 const KEY_USE_ROW_TAG: u8 = 0x24;

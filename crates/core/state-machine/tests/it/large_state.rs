@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Pairs, View, proto};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{Pairs, View, proto};
 use keystead_types::{GrantId, GrantOperation, KeyId};
 
 use crate::common::*;

@@ -1,10 +1,10 @@
 //! The lineage: which history includes which, and the operators' decisions between incarnations.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{
     ChooseHistory, IncarnationCause, IncarnationOrigin, Reason, ReplacedIncarnation, Tenure,
 };
-use keystead_state::{Command, IncarnationClaim, LINEAGE_VERSION, Lineage, View};
+use keystead_state_machine::{Command, IncarnationClaim, LINEAGE_VERSION, Lineage, View};
 use keystead_types::Incarnation;
 
 use crate::common::*;

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use crate::common::actions::{Step, kms_and_iam_steps, kms_or_iam_step, step};
 use crate::common::*;
-use keystead_state::proto;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::{Command, ROW_TAGS, UnreadableState, View, ViewLoader, apply};
+use keystead_state_machine::proto;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::{Command, ROW_TAGS, UnreadableState, View, ViewLoader, apply};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -420,7 +420,7 @@ proptest! {
 
 #[test]
 fn the_rows_of_a_newer_program_name_its_cluster_version() {
-    let version = keystead_state::CLUSTER_VERSION + 1;
+    let version = keystead_state_machine::CLUSTER_VERSION + 1;
     let cluster = proto::ClusterRecord { version, ..Default::default() }.encode_to_vec();
     let rows = [(vec![CLUSTER_ROW_TAG], cluster), (vec![0xEF], Vec::new())];
     let error = View::from_rows(rows, 1).map(drop).unwrap_err().to_string();

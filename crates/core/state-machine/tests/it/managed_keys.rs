@@ -1,9 +1,9 @@
 //! AWS managed keys: one per account and service, and they cannot be changed.
 
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, ImportIntent, Reason};
-use keystead_state::{Command, Key, Quotas};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, ImportIntent, Reason};
+use keystead_state_machine::{Command, Key, Quotas};
 use keystead_types::{KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 
 const OWNER: u64 = ACCOUNTS[0];

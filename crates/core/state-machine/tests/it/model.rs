@@ -7,10 +7,10 @@ use crate::common::actions::{
     steps,
 };
 use crate::common::*;
-use keystead_state::limits::{ALIASES_PER_KEY, TAGS_PER_KEY};
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Key, Material, MaterialState, View};
+use keystead_state_machine::limits::{ALIASES_PER_KEY, TAGS_PER_KEY};
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Key, Material, MaterialState, View};
 use keystead_types::{KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 use proptest::prelude::*;
 
@@ -501,7 +501,7 @@ fn check_aliases(view: &View, model: &Model) {
     }
 }
 
-fn model_alias(alias: &keystead_state::Alias) -> ModelAlias {
+fn model_alias(alias: &keystead_state_machine::Alias) -> ModelAlias {
     let (created, updated) = (alias.created.0, alias.updated.0);
     ModelAlias { target: alias.target, created, updated }
 }

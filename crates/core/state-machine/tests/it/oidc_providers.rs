@@ -2,9 +2,9 @@
 
 use crate::common::iam::*;
 use crate::common::*;
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
 use keystead_types::Issuer;
 
 const IDP: &str = "idp.example.com/a";

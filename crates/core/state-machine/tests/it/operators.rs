@@ -2,11 +2,11 @@
 
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::shares;
-use keystead_state::proto::change_renewal::Change;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as Outcome;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, required_version};
+use keystead_state_machine::proto::change_renewal::Change;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as Outcome;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, required_version};
 use keystead_types::{ClusterId, UnixMillis};
 
 use crate::common::*;

@@ -1,10 +1,10 @@
 //! The list of the people who have signed in.
 
-use keystead_state::limits::{KEY_USES_PER_COMMAND, PEOPLE_PER_PROVIDER, ROLES_PER_PERSON};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::revoke_credentials::Target;
-use keystead_state::proto::{self, CredentialLink, PersonRecord};
-use keystead_state::{Command, IdentityUse, PEOPLE_VERSION, apply, required_version};
+use keystead_state_machine::limits::{KEY_USES_PER_COMMAND, PEOPLE_PER_PROVIDER, ROLES_PER_PERSON};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::revoke_credentials::Target;
+use keystead_state_machine::proto::{self, CredentialLink, PersonRecord};
+use keystead_state_machine::{Command, IdentityUse, PEOPLE_VERSION, apply, required_version};
 use keystead_types::UnixMillis;
 
 use crate::common::iam::OWNER;

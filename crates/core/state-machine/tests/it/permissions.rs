@@ -3,10 +3,10 @@
 use crate::common::iam::*;
 use crate::common::*;
 use keystead_policy::NamedPrincipal;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, View};
 use keystead_types::{GrantId, GrantOperation};
 
 const ROOT: &str = "arn:aws:iam::111122223333:root";
@@ -310,7 +310,7 @@ fn only_changes_that_ignore_tags_stay_valid_after_one_of_them() {
     assert_eq!(replica.run(put_key_policy(&policy_allowing(&[ROOT]), true)), done());
     assert_eq!(replica.run_authorised_at(before, ignoring("d")), stale());
     assert!(replica.view.key(&key_id(1)).unwrap().tags.to_map().keys().eq(["a", "b"]));
-    assert_eq!(keystead_state::required_version(&ignoring("e")), 10);
+    assert_eq!(keystead_state_machine::required_version(&ignoring("e")), 10);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Commands carry the quotas that limit them.
 
 use crate::common::*;
-use keystead_state::proto::Reason;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::{Command, Quotas};
+use keystead_state_machine::proto::Reason;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::{Command, Quotas};
 
 const OWNER: u64 = ACCOUNTS[0];
 const SMALL_QUOTAS: Quotas =

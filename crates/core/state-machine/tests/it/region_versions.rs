@@ -3,9 +3,9 @@
 
 use crate::common::*;
 use crate::regions::{KEY, REGION_A, REGION_B, TwoRegions, replicate};
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{FailOver, RaiseVersion, ReplicateKey};
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{FailOver, RaiseVersion, ReplicateKey};
 
 fn raise_version(replica: &mut TestNode, version: u32) {
     let operation = Operation::RaiseVersion(RaiseVersion { version });

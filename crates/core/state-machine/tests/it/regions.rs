@@ -4,11 +4,11 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::region_message::Kind;
-use keystead_state::proto::{self, Reason, RegionMessage};
-use keystead_state::{Key, MaterialState, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::region_message::Kind;
+use keystead_state_machine::proto::{self, Reason, RegionMessage};
+use keystead_state_machine::{Key, MaterialState, View};
 use keystead_types::{KeyState, Region};
 
 pub(crate) const REGION_A: &str = "eu-central-1";

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::common::*;
 use fastrand::Rng;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::region_message::Kind;
-use keystead_state::proto::{self, RegionMessage, SharedKeyRecord};
-use keystead_state::{Key, MaterialState, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::region_message::Kind;
+use keystead_state_machine::proto::{self, RegionMessage, SharedKeyRecord};
+use keystead_state_machine::{Key, MaterialState, View};
 use keystead_types::{KeyState, Region};
 
 const REGIONS: [&str; 3] = ["eu-central-1", "eu-west-1", "us-east-1"];

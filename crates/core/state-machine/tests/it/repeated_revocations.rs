@@ -1,11 +1,11 @@
 //! Tests for repeating the revocations of another history.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::revoke_credentials::Target;
-use keystead_state::proto::{self, CredentialLink, LinkKind, Reason, RevokeCredentials};
-use keystead_state::salvage::{Cause, RepetitionPlan, repeating_command};
-use keystead_state::{CLUSTER_VERSION, Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::revoke_credentials::Target;
+use keystead_state_machine::proto::{self, CredentialLink, LinkKind, Reason, RevokeCredentials};
+use keystead_state_machine::salvage::{Cause, RepetitionPlan, repeating_command};
+use keystead_state_machine::{CLUSTER_VERSION, Command, View};
 use keystead_types::{ClientCertificate, CredentialId, UnixMillis};
 
 use crate::common::iam::OWNER;
@@ -83,7 +83,10 @@ impl History {
 
     fn carry_out(&mut self, plan: &RepetitionPlan, other: &Self) -> RepetitionPlan {
         for operation in plan.commands(self.view(), other.view()) {
-            assert!(keystead_state::required_version(&operation) <= self.view().cluster_version());
+            assert!(
+                keystead_state_machine::required_version(&operation)
+                    <= self.view().cluster_version()
+            );
             self.run(operation);
         }
         self.view().plan_rest_of_repetition(other.view(), plan)

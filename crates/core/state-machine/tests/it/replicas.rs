@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::common::actions::{Step, kms_and_iam_steps, steps};
 use crate::common::*;
-use keystead_state::Command;
+use keystead_state_machine::Command;
 use proptest::prelude::*;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;

@@ -1,11 +1,11 @@
 //! A retried request is not executed twice.
 
 use crate::common::*;
-use keystead_state::limits::{MAX_REQUEST_RESULTS, REQUEST_RESULT_RETENTION_MS};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, View};
+use keystead_state_machine::limits::{MAX_REQUEST_RESULTS, REQUEST_RESULT_RETENTION_MS};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, View};
 use prost::Message;
 
 /// Applies an operation with a request id, authorised on the newest View.

@@ -1,8 +1,8 @@
 //! What a comparison with another history lists, command by command.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::{Backend, View, proto};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::{Backend, View, proto};
 use keystead_types::{GrantOperation, Origin};
 
 use crate::common::iam::{self, OWNER};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_state::{Command, View, proto};
+use keystead_state_machine::{Command, View, proto};
 use keystead_types::{KeyId, KeyState};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};

@@ -2,10 +2,10 @@
 //! tests scheduled deletion and the replicated clock.
 
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, View};
 use keystead_types::{KeyState, Origin};
 use prost::Message;
 

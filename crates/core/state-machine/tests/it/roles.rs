@@ -3,10 +3,10 @@
 use crate::common::iam::*;
 use crate::common::*;
 use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, decide};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, NamedPolicy, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, NamedPolicy, View};
 use keystead_types::RoleName;
 
 const APP_ROLE_ARN: &str = "arn:aws:iam::111122223333:role/app";

@@ -1,10 +1,10 @@
 //! Tests for when keys rotate, and that old key material is always kept.
 
 use crate::common::*;
-use keystead_state::limits::MAX_ON_DEMAND_ROTATIONS;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, Key, MaterialState, View};
+use keystead_state_machine::limits::MAX_ON_DEMAND_ROTATIONS;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, Key, MaterialState, View};
 use keystead_types::{KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 

@@ -1,9 +1,9 @@
 //! Two histories of one cluster, of which one takes the keys of the other.
 
-use keystead_state::View;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::salvage::Obstacle;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::salvage::Obstacle;
 use keystead_types::KeyState;
 use proptest::prelude::*;
 
@@ -70,7 +70,7 @@ fn a_deleted_key_is_marked_and_a_deletion_after_the_comparison_wins() {
 fn a_key_needs_its_account() {
     let (mut ours, mut theirs) = fork();
     theirs.run(create_account(7, "ACCESS7"));
-    theirs.run(Operation::CreateKey(keystead_state::proto::CreateKey {
+    theirs.run(Operation::CreateKey(keystead_state_machine::proto::CreateKey {
         account: 7,
         ..symmetric_key(2)
     }));

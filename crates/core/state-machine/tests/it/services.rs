@@ -2,10 +2,10 @@
 
 use crate::common::iam::{revoke_sessions, set_account_suspended};
 use crate::common::*;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, Quotas, View, apply, limits};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, Quotas, View, apply, limits};
 use keystead_types::Principal;
 
 const SERVICE_ACCOUNT: u64 = 777_777_777_777;

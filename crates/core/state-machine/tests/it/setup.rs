@@ -1,7 +1,7 @@
 //! The cluster's settings follow the edits of its members, and outlast its machines.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{
     AcceptSettings, ChangeRemovedDisks, MachineRecord, RecordMachine, RemovedDisk, SetupRecord,
 };
 

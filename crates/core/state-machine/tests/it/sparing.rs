@@ -1,11 +1,11 @@
 //! What cluster version 14 adds to a revocation: kept credentials, a session's tokens, and shares of the room.
 
-use keystead_state::limits::REVOCATIONS_PER_ACCOUNT;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::revoke_credentials::Target;
-use keystead_state::proto::{self, CredentialLink, Reason, RevokeCredentials};
-use keystead_state::{CREDENTIALS_VERSION, Command, SPARING_VERSION, apply};
+use keystead_state_machine::limits::REVOCATIONS_PER_ACCOUNT;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::revoke_credentials::Target;
+use keystead_state_machine::proto::{self, CredentialLink, Reason, RevokeCredentials};
+use keystead_state_machine::{CREDENTIALS_VERSION, Command, SPARING_VERSION, apply};
 
 use crate::common::iam::OWNER;
 use crate::common::*;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::limits::{STORED_KEY_WAITING_DAYS, STORED_KEYS_PER_KEY};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as Outcome;
-use keystead_state::proto::{self, ChangeStoredKeys, Reason, StoredKeyRecord};
-use keystead_state::salvage::ConflictKind;
+use keystead_state_machine::limits::{STORED_KEY_WAITING_DAYS, STORED_KEYS_PER_KEY};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as Outcome;
+use keystead_state_machine::proto::{self, ChangeStoredKeys, Reason, StoredKeyRecord};
+use keystead_state_machine::salvage::ConflictKind;
 
 use crate::common::*;
 

@@ -1,8 +1,8 @@
 //! With a strict archive, no command lets key material serve before it is confirmed.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ConfirmArchived, SetStrictArchive};
-use keystead_state::{Key, Material, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ConfirmArchived, SetStrictArchive};
+use keystead_state_machine::{Key, Material, View};
 use proptest::prelude::*;
 
 use crate::common::actions::steps;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::Command;
-use keystead_state::limits::{TOKEN_DEPTH, TOKENS_PER_HOLDER};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::Command;
+use keystead_state_machine::limits::{TOKEN_DEPTH, TOKENS_PER_HOLDER};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
 
 use crate::common::*;
 
@@ -124,8 +124,12 @@ fn the_lifetime_the_depth_and_the_number_are_limited() {
     assert_eq!(node.run(renew(0, end + 1)), rejected(Reason::Malformed));
     for number in TOKEN_DEPTH..TOKENS_PER_HOLDER {
         let index = node.view.applied_index() + 1;
-        keystead_state::apply(&mut node.view, index, &command(0, create(number, None, end)))
-            .unwrap();
+        keystead_state_machine::apply(
+            &mut node.view,
+            index,
+            &command(0, create(number, None, end)),
+        )
+        .unwrap();
     }
     assert_eq!(node.run(create(TOKENS_PER_HOLDER, None, end)), rejected(Reason::TokenLimit));
     let of_user =

@@ -1,9 +1,9 @@
 //! Tests for the versions and the minimum versions that the transit API gives keys.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
-use keystead_state::salvage::Obstacle;
-use keystead_state::{Key, TRANSIT_VERSION, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::salvage::Obstacle;
+use keystead_state_machine::{Key, TRANSIT_VERSION, required_version};
 use keystead_types::{KeySpec, KeyUsage, Origin};
 
 use crate::common::*;

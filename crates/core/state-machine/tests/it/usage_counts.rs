@@ -1,8 +1,10 @@
 //! Counts of key usage are added once, and stay within their limits.
 
-use keystead_state::UsageCounts;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{CountPosition, CountUsage, DayCount, UsageCaller, UsageRecord};
+use keystead_state_machine::UsageCounts;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{
+    CountPosition, CountUsage, DayCount, UsageCaller, UsageRecord,
+};
 
 use crate::common::*;
 

@@ -1,9 +1,9 @@
 //! Tests for the versions that a key takes from Vault.
 
-use keystead_state::limits::VAULT_VERSIONS_PER_KEY;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Key, required_version};
+use keystead_state_machine::limits::VAULT_VERSIONS_PER_KEY;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Key, required_version};
 use keystead_types::Origin;
 
 use crate::common::*;

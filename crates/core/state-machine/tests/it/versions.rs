@@ -5,9 +5,9 @@ use std::mem;
 
 use crate::common::*;
 use keystead_crypto::digest::sha256;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Outcome};
-use keystead_state::{CLUSTER_VERSION, Command, MaterialRotation, RowChange, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Outcome};
+use keystead_state_machine::{CLUSTER_VERSION, Command, MaterialRotation, RowChange, View, apply};
 use keystead_types::{KeyState, UnixMillis};
 use prost::Message;
 
@@ -208,7 +208,8 @@ fn first_release_iam_rows_decode_to_the_expected_state() {
     assert_eq!(alicia.id.to_string(), iam::user_id(0));
     assert_eq!((alicia.tags.len(), alicia.tags["Team"].as_str()), (1, "b"));
     assert!(alicia.rights_removed_at > 0);
-    let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
+    let named =
+        |policy: keystead_state_machine::NamedPolicy| (policy.name, policy.policy.text.clone());
     let policies: Vec<_> = view.user_policies(alicia).into_iter().map(named).collect();
     let managed = |name: &str| format!("arn:aws:iam::111122223333:policy/{name}");
     assert_eq!(

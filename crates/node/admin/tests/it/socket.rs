@@ -16,7 +16,7 @@ use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_server::{Readiness, ServedRegion};
-use keystead_state::proto::{ChooseHistory, IncarnationOrigin, ReplacedIncarnation};
+use keystead_state_machine::proto::{ChooseHistory, IncarnationOrigin, ReplacedIncarnation};
 use keystead_types::Incarnation;
 use prost::Message;
 use serde_json::Value;

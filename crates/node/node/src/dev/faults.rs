@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use keystead_access::json_service::describe_error;
 use keystead_api::{ErrorCode, iam_operations, kms_operations, sts_operations};
+use keystead_auth::json_service::describe_error;
 use keystead_region::faults::{Fault, Faults};
 use serde::{Deserialize, Serialize};
 use serde_json::json;

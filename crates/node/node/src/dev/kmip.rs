@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use keystead_access::certificate_session::kmip_trust_policy;
+use keystead_auth::certificate_session::kmip_trust_policy;
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
 use keystead_kmip::certificate;
@@ -12,7 +12,7 @@ use keystead_net::pinned_certificates;
 use keystead_net::proxies::ProxyOptions;
 use keystead_net::stream_listener::StreamListener;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command::Operation};
+use keystead_state_machine::proto::{self, command::Operation};
 use keystead_stored_keys::action;
 use keystead_types::{
     AccountId, AliasName, KeyArn, KeyId, KeySpec, KeyUsage, Origin, RoleId, RoleName,

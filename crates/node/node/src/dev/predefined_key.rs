@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use keystead_crypto::material::KeyMaterial;
 use keystead_region::materials::KeyAttributes;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command::Operation};
+use keystead_state_machine::proto::{self, command::Operation};
 use keystead_types::{AccountId, AliasName, KeyId, KeySpec, KeyUsage, Origin};
 
 const ROTATION_DAYS: u32 = 365;

@@ -12,7 +12,7 @@ use keystead_background::TaskHandle;
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
-use keystead_peers::LocalRegionTransport;
+use keystead_multi_region::LocalRegionTransport;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::faults::Faults;
 use keystead_region::region::{DevSettings, RegionServer, RequestSettings, SharedIam};

@@ -8,7 +8,7 @@ use keystead_config::Config;
 use keystead_lifecycle::boot::NodeSetup;
 use keystead_lifecycle::cluster::{self, MemberJoinHandler};
 use keystead_lifecycle::seals::keep_seals_open;
-use keystead_peers::{GrpcRegionTransport, RegionListener};
+use keystead_multi_region::{GrpcRegionTransport, RegionListener};
 use keystead_raft::peer::join::JoinSecret;
 use keystead_raft::peer::{GrpcTransport, NodeTlsIdentity};
 use keystead_region::region::RegionServer;

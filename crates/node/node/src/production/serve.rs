@@ -7,9 +7,9 @@ use anyhow::Result;
 use keystead_background::{EssentialTask, Job, TaskHandle};
 use keystead_config::Config;
 use keystead_lifecycle::cluster;
+use keystead_multi_region::RegionListener;
 use keystead_net::listener::Listener;
 use keystead_net::stream_listener::StreamListener;
-use keystead_peers::RegionListener;
 use keystead_server::{
     Frontend, FrontendOptions, KmipService, Readiness, ServedRegion, kmip_port_states,
 };

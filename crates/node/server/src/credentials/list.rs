@@ -6,8 +6,8 @@ use keystead_api::{Error, messages};
 use keystead_policy::action;
 use keystead_region::use_source::UseGaps;
 use keystead_review_api::credentials as api;
-use keystead_state::proto::CredentialLink;
-use keystead_state::{Credential, CredentialMarker, CredentialStatus};
+use keystead_state_machine::proto::CredentialLink;
+use keystead_state_machine::{Credential, CredentialMarker, CredentialStatus};
 use keystead_types::{AccountId, CredentialKind};
 
 use super::request::Filter;

@@ -14,8 +14,8 @@ mod signed_api;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::Parameters;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::{AccountId, CredentialId};
 use serde::Serialize;
 

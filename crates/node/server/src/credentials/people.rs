@@ -5,9 +5,9 @@ use keystead_audit::Parameters;
 use keystead_policy::action;
 use keystead_region::use_source::UseGaps;
 use keystead_review_api::credentials as api;
-use keystead_state::PEOPLE_VERSION;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, CredentialLink, PersonRecord};
+use keystead_state_machine::PEOPLE_VERSION;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, CredentialLink, PersonRecord};
 use keystead_types::{AccountId, Issuer, Person, PersonChoice};
 
 use super::list::PAGE_ROWS;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::{RevocationPlan, proto};
+use keystead_state_machine::{RevocationPlan, proto};
 use keystead_types::UserName;
 
 use super::evidence::Evidence;

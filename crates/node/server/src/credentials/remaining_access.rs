@@ -4,8 +4,8 @@
 
 use keystead_policy::action;
 use keystead_review_api::credentials::StillWorks;
-use keystead_state::proto::{self, CredentialLink, PersonRecord};
-use keystead_state::{Credential, CredentialStatus};
+use keystead_state_machine::proto::{self, CredentialLink, PersonRecord};
+use keystead_state_machine::{Credential, CredentialStatus};
 use keystead_types::shell::quote;
 use keystead_types::{AccountId, CredentialKind, UserId, lower_hex};
 

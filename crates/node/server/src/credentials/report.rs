@@ -1,11 +1,11 @@
 //! Says what a revocation has found, and what it ends. It names only what the caller may see.
 
-use keystead_access::administrators::Ending;
-use keystead_access::sessions::is_temporary_key_of;
 use keystead_api::Error;
 use keystead_audit::Parameters;
+use keystead_auth::administrators::Ending;
+use keystead_auth::sessions::is_temporary_key_of;
 use keystead_review_api::credentials as api;
-use keystead_state::{Credential, PEOPLE_VERSION};
+use keystead_state_machine::{Credential, PEOPLE_VERSION};
 use keystead_types::{AccountId, CredentialId, CredentialKind, OidcProviderArn, UserId, UserName};
 
 use super::people::{SelectedPerson, person_parameters};

@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keystead_access::json_service::{self, Fault};
 use keystead_api::Error;
 use keystead_audit::Parameters;
+use keystead_auth::json_service::{self, Fault};
 use keystead_crypto::digest::sha256;
 use keystead_net::certificate_facts::CertificateFacts;
 use keystead_net::client_certificate::{CertIdentity, parse_identity};

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use keystead_api::{Error, ErrorCode};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, Reason, revoke_credentials};
-use keystead_state::{CREDENTIALS_VERSION, RevocationPlan, SPARING_VERSION};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, Reason, revoke_credentials};
+use keystead_state_machine::{CREDENTIALS_VERSION, RevocationPlan, SPARING_VERSION};
 use keystead_types::{CredentialId, CredentialKind};
 
 use super::evidence::Evidence;

@@ -1,13 +1,13 @@
 //! Decides which credentials an account's caller may end. Each kind needs the permission of the
 //! older operation that ends it. [`REVOKE`] is for the kinds that have none.
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::caller::Caller;
-use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_api::Error;
 use keystead_audit::Event;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::caller::Caller;
+use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_policy::{Action, action};
-use keystead_state::{Credential, User, View};
+use keystead_state_machine::{Credential, User, View};
 use keystead_types::{CredentialId, CredentialKind, Principal};
 
 use super::{Call, denied};

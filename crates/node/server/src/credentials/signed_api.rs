@@ -3,20 +3,20 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use keystead_access::authenticate::authenticate;
-use keystead_access::author::StateChange;
-use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::context::RequestContext;
-use keystead_access::json_service::{self, Fault};
-use keystead_access::pipeline;
-use keystead_access::planned_request::{Plan, PlannedRequest};
-use keystead_access::resource::Resource;
 use keystead_api::{Error, Wire, messages};
+use keystead_auth::authenticate::authenticate;
+use keystead_auth::author::StateChange;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::context::RequestContext;
+use keystead_auth::json_service::{self, Fault};
+use keystead_auth::pipeline;
+use keystead_auth::planned_request::{Plan, PlannedRequest};
+use keystead_auth::resource::Resource;
 use keystead_policy::action;
 use keystead_region::throttle::Class;
 use keystead_review_api::credentials::{self as api, EVENT_SOURCE};
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::command::Operation;
 use tokio::task::block_in_place;
 
 use super::request::MAX_BODY_KIB;

@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
-use keystead_access::context::RequestContext;
-use keystead_access::credentials::Credentials;
-use keystead_access::pipeline::Reply;
 use keystead_api::cbor::{self, Schema};
 use keystead_api::{Error, ErrorCode, Wire, messages};
+use keystead_auth::context::RequestContext;
+use keystead_auth::credentials::Credentials;
+use keystead_auth::pipeline::Reply;
 use keystead_sigv4::scoped_region;
 use keystead_types::RequestId;
 use serde_json::Value;

@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use keystead_access::context::RequestContext;
-use keystead_access::pipeline::Reply;
 use keystead_api::{Error, ErrorCode, Wire, messages};
+use keystead_auth::context::RequestContext;
+use keystead_auth::pipeline::Reply;
 use keystead_kms::Kms;
 use keystead_kms::registry::Handler;
 use keystead_net::budget::Reservation;

@@ -2,9 +2,9 @@
 //! runs the ordinary STS handler, and converts the handler's JSON response to protobuf.
 
 use bytes::Bytes;
-use keystead_access::context::RequestContext;
 use keystead_api::query::{Fault, FaultCode, Params, ResponseFormat};
 use keystead_api::{Error, ErrorCode, Message, Wire, messages, sts};
+use keystead_auth::context::RequestContext;
 use keystead_iam::service::STS;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use serde_json::Value;

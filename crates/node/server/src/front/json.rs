@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
-use keystead_access::context::RequestContext;
-use keystead_access::credentials::Credentials;
-use keystead_access::json_service::Fault;
-use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
+use keystead_auth::context::RequestContext;
+use keystead_auth::credentials::Credentials;
+use keystead_auth::json_service::Fault;
+use keystead_auth::pipeline::Reply;
 use keystead_kms::tagging;
 use keystead_review_api::stored_keys::CHANGE_TARGET_PREFIX;
 use keystead_review_api::{Operation as _, RehearseKey, credentials};

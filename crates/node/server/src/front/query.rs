@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
-use keystead_access::context::RequestContext;
-use keystead_access::credentials::Credentials;
-use keystead_access::token_proof;
 use keystead_api::Error;
 use keystead_api::query::{self, Fault, FaultCode, Params, ResponseFormat, messages};
+use keystead_auth::context::RequestContext;
+use keystead_auth::credentials::Credentials;
+use keystead_auth::token_proof;
 use keystead_crypto::bearer_token;
 use keystead_iam::service::Service;
 use keystead_sigv4::{QuerySignature, scoped_region, scoped_service};

@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 
 use http::{HeaderMap, HeaderValue};
-use keystead_access::credentials::ROLE_ARN_METADATA;
-use keystead_access::token_proof;
 use keystead_api::{Error, ErrorCode};
+use keystead_auth::credentials::ROLE_ARN_METADATA;
+use keystead_auth::token_proof;
 use keystead_review_api::IF_POLICY_HEADER;
 use keystead_types::tang;
 

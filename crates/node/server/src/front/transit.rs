@@ -1,8 +1,8 @@
 //! Vault's transit API, for the default Region.
 
 use http::{Response, StatusCode};
-use keystead_access::context::RequestContext;
 use keystead_api::messages;
+use keystead_auth::context::RequestContext;
 use keystead_transit::{Reply, Services};
 use keystead_types::RequestId;
 use tonic::body::Body;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use keystead_audit_api::{ListedGap, Request};
 use keystead_background::{Next, Periodic, repeat};
 use keystead_health::{Condition, Finding};
-use keystead_state::View;
-use keystead_state::proto::GapAcknowledgement;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::GapAcknowledgement;
 
 use crate::readiness::Readiness;
 

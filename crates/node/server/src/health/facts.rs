@@ -1,6 +1,6 @@
 //! What a probe may look at.
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::UnixMillis;
 
 use crate::readiness::Readiness;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
-use keystead_analysis::{Actor, Analysis, Given};
+use keystead_access_analysis::{Actor, Analysis, Given};
+use keystead_auth::json_service::Fault;
 use keystead_review_api::{KeyAccess, ListKeyAccess, PrincipalAccess, Right, action};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 use super::reviewer::Reviewer;
 use super::supposed_policies;

@@ -6,23 +6,21 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use keystead_access::audit_identity;
-use keystead_access::caller::Caller;
-use keystead_access::context::RequestContext;
-use keystead_access::json_service::{self, Fault};
-use keystead_access::pipeline::{Attempt, Failure, RequestHandler};
-use keystead_access::web_identity::{
-    RefusedToken, SessionRequest, WebIdentity, WebIdentityContext,
-};
 use keystead_api::messages;
 use keystead_api::query::FaultCode;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::audit_identity;
+use keystead_auth::caller::Caller;
+use keystead_auth::context::RequestContext;
+use keystead_auth::json_service::{self, Fault};
+use keystead_auth::pipeline::{Attempt, Failure, RequestHandler};
+use keystead_auth::web_identity::{RefusedToken, SessionRequest, WebIdentity, WebIdentityContext};
 use keystead_oidc::{AwsClaims, TokenError};
 use keystead_region::region::RegionServer;
 use keystead_review_api::sign_in::{
     AssumableRole, AssumableRoles, ListRolesForWebIdentity, SignInRefusal,
 };
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccountId, SessionName, UnixMillis};
 use tokio::task::block_in_place;
 

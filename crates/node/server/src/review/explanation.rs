@@ -1,7 +1,7 @@
 //! ExplainAccess: `keystead access explain` for the principals and keys of the caller's account.
 
-use keystead_access::json_service::Fault;
 use keystead_admin_api::proto;
+use keystead_auth::json_service::Fault;
 use keystead_policy::PolicySource;
 use keystead_review_api::{ExplainAccess, Explanation, OtherStatement, action};
 

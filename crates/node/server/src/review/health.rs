@@ -1,6 +1,6 @@
 //! GetNodeHealth: the traffic, the disks and the certificates of this node.
 
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 use keystead_review_api::{Disk, GetNodeHealth, NodeHealth, Traffic};
 use keystead_telemetry::history;
 

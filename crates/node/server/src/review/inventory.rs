@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 use keystead_policy::action;
 use keystead_region::region::RegionServer;
 use keystead_review_api::{CurrentMaterial, InventoryKey, InventoryPage, ListInventory, action};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::KeySpec;
 
 use super::keys::{summarise, tags};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 use keystead_kms::actions;
 use keystead_policy::{Action, Document, Kind, action};
 use keystead_region::policy_text::policy_with_current_arns;
 use keystead_review_api::stored_keys::StoredKeyPage;
 use keystead_review_api::{self as api, action};
-use keystead_state::{Grant, GrantConstraints, Key, Pairs, View};
+use keystead_state_machine::{Grant, GrantConstraints, Key, Pairs, View};
 use keystead_types::{KeyState, lower_hex};
 
 use super::last_uses::known_use;

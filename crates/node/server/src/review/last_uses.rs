@@ -29,7 +29,7 @@ fn sort_again(page: &mut api::KeyPage) {
 }
 
 /// Returns what this node knows without asking the others.
-pub(super) fn known_use(region: &RegionServer, key: &keystead_state::Key) -> api::LastUse {
+pub(super) fn known_use(region: &RegionServer, key: &keystead_state_machine::Key) -> api::LastUse {
     let Some(last) = region.last_use(key) else { return api::LastUse::default() };
     let operation = last.operation.map(|name| name.to_string()).unwrap_or_default();
     api::LastUse { time: Some(last.at.0), operation, gaps: Vec::new() }

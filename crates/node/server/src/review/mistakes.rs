@@ -2,7 +2,7 @@
 
 use keystead_policy::{Document, Kind, NamedPrincipal, PolicyError, Reason};
 use keystead_review_api::Mistake;
-use keystead_state::Policy;
+use keystead_state_machine::Policy;
 
 use super::reviewer::Reviewer;
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
-use keystead_analysis::KeyVersion;
+use keystead_access_analysis::KeyVersion;
+use keystead_auth::json_service::Fault;
 use keystead_policy::action;
 use keystead_region::region::RegionServer;
 use keystead_review_api::{Preview, PreviewKeyChange, PreviewKeyPolicy, action};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{Key, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{Key, View};
 use keystead_types::{AliasName, GrantId};
 
 use super::mistakes::parse_key_policy;

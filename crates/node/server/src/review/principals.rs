@@ -1,11 +1,11 @@
 //! GetCaller and ListPrincipals.
 
-use keystead_access::json_service::Fault;
-use keystead_access::sessions::Session;
+use keystead_auth::json_service::Fault;
+use keystead_auth::sessions::Session;
 use keystead_policy::{Action, action};
 use keystead_review_api::{self as api, PrincipalKind, action};
-use keystead_state::COPY_PROOFS_VERSION;
-use keystead_state::View;
+use keystead_state_machine::COPY_PROOFS_VERSION;
+use keystead_state_machine::View;
 use keystead_types::{AccountId, Principal, UserId};
 
 use super::reviewer::Reviewer;

@@ -1,7 +1,7 @@
 //! ListReachableKeys: the keys of one principal.
 
-use keystead_access::json_service::Fault;
-use keystead_analysis::Given;
+use keystead_access_analysis::Given;
+use keystead_auth::json_service::Fault;
 use keystead_policy::action;
 use keystead_review_api::{ListReachableKeys, ReachableKey, ReachableKeys, action};
 

@@ -4,17 +4,17 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::json_service::Fault;
-use keystead_access::resolve::{Resolver, Target};
-use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
-use keystead_analysis::{Actor, Analysis, World, key_resource};
+use keystead_access_analysis::{Actor, Analysis, World, key_resource};
 use keystead_api::messages;
 use keystead_audit::Event;
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::json_service::Fault;
+use keystead_auth::resolve::{Resolver, Target};
+use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
 use keystead_policy::{Action, action, condition};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{AccountId, Principal, UnixMillis};
 use serde::Serialize;
 

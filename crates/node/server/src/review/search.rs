@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 use keystead_policy::action;
 use keystead_review_api::{KeyOrder, KeyPage, SearchKeys};
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::{AccountId, AliasName, KeyArn, KeyId};
 
 use super::keys::summarise_with_exposure;

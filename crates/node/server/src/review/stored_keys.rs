@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
 use keystead_api::messages;
+use keystead_auth::json_service::Fault;
 use keystead_kmip::Summary;
 use keystead_review_api::StoredKeysInUse;
 use keystead_review_api::action::LIST_PRINCIPALS;
 use keystead_review_api::stored_keys as api;
-use keystead_state::Key;
-use keystead_state::proto::{KmipClientRecord, StoredKeyRecord};
+use keystead_state_machine::Key;
+use keystead_state_machine::proto::{KmipClientRecord, StoredKeyRecord};
 use keystead_stored_keys::action;
 use keystead_types::{KeyArn, KeyId, lower_hex};
 

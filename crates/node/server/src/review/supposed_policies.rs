@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 use keystead_policy::{Document, Kind, action};
 use keystead_region::region::RegionServer;
 use keystead_review_api::{HolderKind, SupposedInlinePolicy};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, EntityKind, outcome};
-use keystead_state::{Key, Policy, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, EntityKind, outcome};
+use keystead_state_machine::{Key, Policy, View};
 use keystead_types::IamArn;
 
 use super::reviewer::Reviewer;

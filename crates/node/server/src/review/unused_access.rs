@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use keystead_access::json_service::Fault;
-use keystead_analysis::{Actor, Analysis};
+use keystead_access_analysis::{Actor, Analysis};
 use keystead_audit_api::{Caller, Searched};
+use keystead_auth::json_service::Fault;
 use keystead_policy::action;
 use keystead_region::use_source::UsesOf;
 use keystead_review_api::{
     IdlePrincipal, ListUnusedAccess, PrincipalKind, UnusedAccess, UnusedAccessPage, action,
 };
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{AccountId, KeyManager, UnixMillis};
 
 use super::keys::summarise;

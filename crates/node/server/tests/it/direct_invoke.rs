@@ -4,10 +4,10 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_access::context::RequestContext;
 use keystead_api::ErrorCode;
 use keystead_api::kms::{DecryptRequest, EncryptRequest};
 use keystead_audit::Sink;
+use keystead_auth::context::RequestContext;
 use keystead_kms::operations::decrypt::Decrypt;
 use keystead_kms::operations::encrypt::Encrypt;
 use keystead_region::quotas::Quotas;

@@ -4,10 +4,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use keystead_access::context::{ClientInfo, RequestContext};
-use keystead_access::credentials::Credentials;
 use keystead_api::kms::CreateKeyRequest;
 use keystead_audit::{AuditTrail, RecentEvents, Sink, TrailOptions};
+use keystead_auth::context::{ClientInfo, RequestContext};
+use keystead_auth::credentials::Credentials;
 use keystead_crypto::seal::Seal;
 use keystead_kms::operations::create_key::CreateKey;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};

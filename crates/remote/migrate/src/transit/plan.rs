@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use keystead_crypto::vault::VaultKey;
-use keystead_state::limits::{MAX_VAULT_VERSION, VAULT_VERSIONS_PER_KEY, VERSIONS_PER_KEY_PAIR};
+use keystead_state_machine::limits::{
+    MAX_VAULT_VERSION, VAULT_VERSIONS_PER_KEY, VERSIONS_PER_KEY_PAIR,
+};
 use keystead_types::KeyArn;
 use serde_json::Value;
 

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use keystead_policy::{Document, Kind, NamedDocument};
 use keystead_sigv4::Rejection;
-use keystead_state::{Policy, View};
+use keystead_state_machine::{Policy, View};
 use keystead_types::{
     AccessKeyId, AccountId, OidcProviderArn, OidcProviderId, Person, PolicyId, Principal, RoleId,
     ServiceName, SessionName, UnixMillis, UserId,

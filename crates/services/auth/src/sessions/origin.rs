@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccessKeyId, AccountId, ClientCertificate, UnixMillis, UserId};
 
 use super::{CERTIFICATE_SESSION_ID, Session};

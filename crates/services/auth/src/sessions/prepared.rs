@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use keystead_audit::identity::SessionContext;
 use keystead_sigv4::Rejection;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccessKeyId, Principal, UnixMillis};
 
 use super::Session;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::gap_events::{self, Token};
 use crate::questions::Reader;
 use crate::service::CloudTrail;
-use keystead_access::json_service::Fault;
+use keystead_auth::json_service::Fault;
 
 const MAX_RESULTS: i64 = 50;
 const MAX_VALUE_CHARS: usize = 2000;

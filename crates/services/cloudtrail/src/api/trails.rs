@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::AccountId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The other operations of CloudTrail. They fail, but detection rules look for their names.
 
-use keystead_access::json_service::Fault;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::json_service::Fault;
 use serde::{Deserialize, Serialize};
 
 const NAMES: &str = "\

@@ -5,7 +5,7 @@ use std::io;
 
 use keystead_audit_store::{LogName, Record, Store};
 use keystead_region::clock;
-use keystead_state::proto::{ReportDelivery, TrailRecord, command};
+use keystead_state_machine::proto::{ReportDelivery, TrailRecord, command};
 
 use crate::service::CloudTrail;
 

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use keystead_audit_store::{Position, Span, Store};
 use keystead_crypto::digest::sha256;
-use keystead_state::proto::{DeliveryRecord, DigestLink, ReportDelivery};
+use keystead_state_machine::proto::{DeliveryRecord, DigestLink, ReportDelivery};
 use keystead_types::lower_hex;
 use serde::{Deserialize, Serialize};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use keystead_audit_api::ListedGap;
 use keystead_audit_store::{Extent, ExtentKind, Gap, Query, escape_invisible};
 use keystead_crypto::digest::sha256;
-use keystead_state::proto::AcknowledgeGap;
-use keystead_state::{TRAILS_VERSION, View, limits};
+use keystead_state_machine::proto::AcknowledgeGap;
+use keystead_state_machine::{TRAILS_VERSION, View, limits};
 use keystead_types::lower_hex;
 
 use crate::acknowledgements;

@@ -8,8 +8,8 @@ use keystead_audit_store::{Extent, ExtentKind, Gap, LogName, Missing, Query, Ret
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::clock;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{AnchorAudit, DeliveryRecord, ReportDelivery, TrailReport};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{AnchorAudit, DeliveryRecord, ReportDelivery, TrailReport};
 use tempfile::TempDir;
 
 use crate::CloudTrail;

@@ -15,7 +15,7 @@ use keystead_background::spawn_blocking;
 use keystead_raft::MemberStatus;
 use keystead_region::use_source::{UseGap, UseGaps, UseSource, UsesOf};
 use keystead_region::uses::IdentityUseTracker;
-use keystead_state::{TRAILS_VERSION, View};
+use keystead_state_machine::{TRAILS_VERSION, View};
 use keystead_types::UnixMillis;
 use tokio::time::{Instant, timeout};
 

@@ -9,7 +9,7 @@ use keystead_policy::condition_keys::declaration_of;
 use keystead_policy::{
     Action, Caller, Context, Policies, Query, RulesVersion, decide, matches_action,
 };
-use keystead_state::{NamedPolicy, View};
+use keystead_state_machine::{NamedPolicy, View};
 use keystead_types::{AccountId, PARTITION};
 use serde_json::Value;
 

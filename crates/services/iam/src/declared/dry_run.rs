@@ -1,10 +1,10 @@
 //! The dry run of a plan: the real state machine applies the steps to a copy of the state.
 
-use keystead_access::author::StateChange;
+use keystead_auth::author::StateChange;
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{Command, View, apply};
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{Command, View, apply};
 
 use super::step::{Step, StepAction};
 

@@ -3,8 +3,8 @@
 use keystead_admin_api::proto::{DeclaredGroup, DeclaredPolicy, DeclaredRole, DeclaredUser};
 use keystead_api::iam;
 use keystead_region::policy_text;
-use keystead_state::limits::{MAX_POLICY_VERSIONS, ROLE_SESSION_SECONDS};
-use keystead_state::{ManagedPolicy, Permissions, Role, User};
+use keystead_state_machine::limits::{MAX_POLICY_VERSIONS, ROLE_SESSION_SECONDS};
+use keystead_state_machine::{ManagedPolicy, Permissions, Role, User};
 use keystead_types::{GroupName, IamPath, PolicyName, RoleName, UserName};
 
 use super::planner::{AccountPlanner, format_tags, permissions_or_empty};

@@ -1,11 +1,11 @@
 //! The step that removes the certificate of a KMIP client. IAM has no request for it.
 
-use keystead_access::author::StateChange;
 use keystead_api::query::{Fault, FaultCode};
 use keystead_audit::Parameters;
+use keystead_auth::author::StateChange;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::{Reason, RemoveKmipClient};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{Reason, RemoveKmipClient};
 use keystead_types::{AccountId, lower_hex};
 
 use crate::iam::OperatorRequest;

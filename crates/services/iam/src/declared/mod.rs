@@ -34,7 +34,7 @@ use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::digest;
 use keystead_region::accounts::NewAccount;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::AccountId;
 use prost::Message;
 

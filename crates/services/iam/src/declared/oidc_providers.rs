@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keystead_admin_api::proto::DeclaredProvider;
 use keystead_api::iam;
-use keystead_state::OidcProvider;
+use keystead_state_machine::OidcProvider;
 use keystead_types::{Issuer, OidcProviderArn};
 
 use super::planner::{AccountPlanner, format_tags};

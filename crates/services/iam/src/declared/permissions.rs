@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keystead_admin_api::proto::DeclaredPermissions;
-use keystead_state::{ManagedPolicy, Permissions};
+use keystead_state_machine::{ManagedPolicy, Permissions};
 use keystead_types::{AccountId, IamArn, PolicyId, PolicyName};
 
 use super::planner::AccountPlanner;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use keystead_admin_api::proto::{self, DeclaredAccount, DeclaredState, StepKind};
 use keystead_api::query::Fault;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{AccountId, IamArn, IamPath, IamResource, PolicyName};
 
 use super::requests;

@@ -1,7 +1,7 @@
 //! Plans the deletion of an account's IAM entities that the declared state does not list.
 
 use keystead_api::iam;
-use keystead_state::{Permissions, Role, User};
+use keystead_state_machine::{Permissions, Role, User};
 use keystead_types::lower_hex;
 
 use super::entities::leave_group_request;

@@ -10,7 +10,7 @@ use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::operator_call::OperatorCall;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::outcome;
+use keystead_state_machine::proto::outcome;
 use keystead_types::AccountId;
 
 use super::Plan;

@@ -6,9 +6,9 @@ use keystead_audit::{AuditTrail, Operator, TrailOptions};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::region::RegionServer;
-use keystead_state::proto as state;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{EntityKind, EntityRef};
+use keystead_state_machine::proto as state;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{EntityKind, EntityRef};
 use keystead_types::AccountId;
 
 use super::{

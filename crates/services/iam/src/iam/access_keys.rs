@@ -5,8 +5,8 @@ use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_region::access_key;
 use keystead_region::use_source::UsesOf;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{AccessKey, User};
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{AccessKey, User};
 use keystead_types::AccessKeyId;
 
 use super::call::Call;
@@ -29,7 +29,7 @@ operation!(
 );
 
 impl Change for iam::CreateAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let (id, secret) = access_key::generate().map_err(|_| messages::internal())?;
         Ok(proto::CreateAccessKey {
             account: call.account().number(),
@@ -89,7 +89,7 @@ impl Query for iam::ListAccessKeysRequest {
 }
 
 impl Change for iam::UpdateAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let active = match self.status() {
             iam::StatusType::Active => true,
             iam::StatusType::Inactive => false,
@@ -102,7 +102,7 @@ impl Change for iam::UpdateAccessKeyRequest {
 }
 
 impl Change for iam::DeleteAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let (account, user, access_key_id) =
             access_key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::DeleteAccessKey { account, user, access_key_id }.into())

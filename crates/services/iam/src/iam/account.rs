@@ -8,7 +8,7 @@ use keystead_api::query::{Fault, FaultCode, encode_document};
 use keystead_region::paging::PageByteCounter;
 use keystead_region::policy_text;
 use keystead_region::use_source::UsesOf;
-use keystead_state::{Group, ManagedPolicy, Permissions, Role, User, limits};
+use keystead_state_machine::{Group, ManagedPolicy, Permissions, Role, User, limits};
 use serde::Serialize;
 
 use super::call::Call;

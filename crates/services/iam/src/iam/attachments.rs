@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
 use keystead_policy::condition;
-use keystead_state::{ManagedPolicy, Permissions, proto};
+use keystead_state_machine::{ManagedPolicy, Permissions, proto};
 
 use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
@@ -59,10 +59,7 @@ operation!(
 macro_rules! impl_attachment_operations {
     ($name:ident, $reference:ident, $find:ident; $attach:ident $detach:ident $list:ident) => {
         impl Change for iam::$attach {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 let arn = self.policy_arn();
                 call.policy_resource(arn)?;
                 let entity = Some(call.$reference(self.$name())?);
@@ -73,10 +70,7 @@ macro_rules! impl_attachment_operations {
         }
 
         impl Change for iam::$detach {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 call.policy_resource(self.policy_arn())?;
                 let entity = Some(call.$reference(self.$name())?);
                 let arn = self.policy_arn();

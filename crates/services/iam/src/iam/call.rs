@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use keystead_access::condition_values::ConditionValues;
-use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_api::iam::Tag;
 use keystead_api::query::{Fault, messages};
+use keystead_auth::condition_values::ConditionValues;
+use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_policy::{Action, ConditionName};
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{EntityKind, EntityRef};
-use keystead_state::{Group, ManagedPolicy, OidcProvider, Role, User, View};
+use keystead_state_machine::proto::{EntityKind, EntityRef};
+use keystead_state_machine::{Group, ManagedPolicy, OidcProvider, Role, User, View};
 use keystead_types::{
     AccountId, GroupName, IamArn, IamResource, OidcProviderArn, PARTITION, PolicyId, Principal,
     RoleName, UserName,

@@ -5,7 +5,7 @@ use keystead_api::iam;
 use keystead_api::query::Fault;
 use keystead_region::clock;
 use keystead_region::use_source::UsesOf;
-use keystead_state::{AccessKey, limits};
+use keystead_state_machine::{AccessKey, limits};
 use keystead_types::{Principal, UnixMillis, UserId};
 
 use super::call::Call;

@@ -2,8 +2,8 @@
 
 use keystead_api::query::{Fault, messages};
 use keystead_policy::{Document, Kind, MAX_TRUST_POLICY_BYTES};
-use keystead_state::limits::MAX_MANAGED_POLICY_CHARS;
-use keystead_state::policy_size;
+use keystead_state_machine::limits::MAX_MANAGED_POLICY_CHARS;
+use keystead_state_machine::policy_size;
 
 pub fn validate_identity_policy(text: &str) -> Result<String, Fault> {
     validate(Kind::Identity, text)

@@ -4,7 +4,7 @@ use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_crypto::random;
-use keystead_state::proto::{self, outcome};
+use keystead_state_machine::proto::{self, outcome};
 use keystead_types::{GroupId, GroupName};
 
 use super::call::Call;
@@ -44,7 +44,7 @@ operation!(
 );
 
 impl Change for iam::CreateGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let id = GroupId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateGroup {
             group_id: id.to_string(),
@@ -121,7 +121,7 @@ impl Query for iam::ListGroupsForUserRequest {
 }
 
 impl Change for iam::UpdateGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = call.group_ref(self.group_name())?;
         let name = self.new_group_name.as_deref();
         names::rename_command::<GroupName>(entity, name, "newGroupName", self.new_path.as_deref())
@@ -129,14 +129,14 @@ impl Change for iam::UpdateGroupRequest {
 }
 
 impl Change for iam::DeleteGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = Some(call.group_ref(self.group_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::AddUserToGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let (user, group) = (call.user_ref(self.user_name())?, call.group_ref(self.group_name())?);
         let account = user.account;
         Ok(proto::AddUserToGroup { account, user: user.name, group: group.name }.into())
@@ -144,7 +144,7 @@ impl Change for iam::AddUserToGroupRequest {
 }
 
 impl Change for iam::RemoveUserFromGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let (user, group) = (call.user_ref(self.user_name())?, call.group_ref(self.group_name())?);
         let account = user.account;
         Ok(proto::RemoveUserFromGroup { account, user: user.name, group: group.name }.into())

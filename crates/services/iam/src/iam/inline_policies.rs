@@ -3,7 +3,7 @@
 use keystead_api::iam;
 use keystead_api::query::{Fault, encode_document, messages};
 use keystead_crypto::digest::sha256;
-use keystead_state::{Permissions, proto};
+use keystead_state_machine::{Permissions, proto};
 use keystead_types::{PolicyName, lower_hex};
 
 use super::call::Call;
@@ -49,10 +49,7 @@ macro_rules! inline_policies {
         $put:ident $get:ident $list:ident $delete:ident
     ) => {
         impl Change for iam::$put {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 let document = documents::validate_identity_policy(self.policy_document())?;
                 let name = names::validate_name::<PolicyName>(self.policy_name(), "policyName")?;
@@ -87,10 +84,7 @@ macro_rules! inline_policies {
         }
 
         impl Change for iam::$delete {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 let name = self.policy_name();
                 let name = names::validate_name::<PolicyName>(name, "policyName")

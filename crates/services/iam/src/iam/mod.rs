@@ -27,13 +27,13 @@ mod tags;
 mod to_response;
 mod users;
 
-use keystead_access::resource::Resource;
 use keystead_api::query::Fault;
 use keystead_api::{Message, iam};
 use keystead_audit::Parameters;
+use keystead_auth::resource::Resource;
 use keystead_policy::Action;
 use keystead_region::use_source::UsesOf;
-use keystead_state::proto::outcome;
+use keystead_state_machine::proto::outcome;
 
 use self::call::Call;
 use self::run::{run_change, run_query};
@@ -73,7 +73,7 @@ trait Query: Operation {
 trait Change: Operation {
     /// Builds the command to propose. Existence checks are left to the state machine, so that a
     /// retried request gets the outcome of its first attempt.
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault>;
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault>;
 
     /// Builds the response from a View that includes the change.
     fn respond(&self, _call: Call<'_>, _outcome: &outcome::Result) -> Result<Self::Output, Fault> {
@@ -101,7 +101,7 @@ macro_rules! operation {
             fn target<'a>(
                 &'a self,
                 $call: $crate::iam::call::Call<'a>,
-            ) -> Result<keystead_access::resource::Resource<'a>, keystead_api::query::Fault> {
+            ) -> Result<keystead_auth::resource::Resource<'a>, keystead_api::query::Fault> {
                 let $this = self;
                 Ok($target)
             }
@@ -109,7 +109,7 @@ macro_rules! operation {
             $(fn second_target<'a>(
                 &'a self,
                 $also_call: $crate::iam::call::Call<'a>,
-            ) -> Option<keystead_access::resource::Resource<'a>> {
+            ) -> Option<keystead_auth::resource::Resource<'a>> {
                 let $also_this = self;
                 $also
             })?

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use keystead_api::query::{Fault, messages};
-use keystead_state::proto::{EntityRef, UpdateEntity};
+use keystead_state_machine::proto::{EntityRef, UpdateEntity};
 use keystead_types::IamPath;
 
 /// Checks that `name` parses as a `T`. `member` is the request field that the error names.
@@ -30,7 +30,7 @@ pub(super) fn rename_command<T: FromStr + Display>(
     new_name: Option<&str>,
     member: &str,
     new_path: Option<&str>,
-) -> Result<keystead_access::author::StateChange, Fault> {
+) -> Result<keystead_auth::author::StateChange, Fault> {
     let new_name = new_name.map(|new| validate_name::<T>(new, member)).transpose()?;
     let new_path = new_path.map(|new| parse_path(Some(new))).transpose()?;
     let new_path = new_path.map(|path| path.to_string());

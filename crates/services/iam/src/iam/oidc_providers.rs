@@ -5,7 +5,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_crypto::random;
 use keystead_policy::action;
-use keystead_state::proto::{self, outcome};
+use keystead_state_machine::proto::{self, outcome};
 use keystead_types::{Issuer, OidcProviderArn, OidcProviderId};
 
 use super::call::{Call, ResourceExt};
@@ -48,7 +48,7 @@ operation!(
 );
 
 impl Change for iam::CreateOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let id = OidcProviderId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateOidcProvider {
             provider_id: id.to_string(),
@@ -101,14 +101,14 @@ impl Query for iam::ListOpenIdConnectProvidersRequest {
 }
 
 impl Change for iam::DeleteOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = Some(call.oidc_provider_ref(self.open_id_connect_provider_arn())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::AddClientIdToOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         Ok(proto::AddClientId { account, issuer, client_id: self.client_id().to_owned() }.into())
@@ -116,7 +116,7 @@ impl Change for iam::AddClientIdToOpenIdConnectProviderRequest {
 }
 
 impl Change for iam::RemoveClientIdFromOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         let client_id = self.client_id().to_owned();
@@ -125,7 +125,7 @@ impl Change for iam::RemoveClientIdFromOpenIdConnectProviderRequest {
 }
 
 impl Change for iam::UpdateOpenIdConnectProviderThumbprintRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         let thumbprints = parse_thumbprints(&self.thumbprint_list)?;

@@ -4,8 +4,8 @@ use keystead_api::query as wire;
 use keystead_api::query::Fault;
 use keystead_audit::Parameters;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::Reason;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Reason;
 use keystead_types::{AccountId, Principal};
 
 use super::call::Call;
@@ -24,7 +24,7 @@ pub trait OperatorRequest: Send + Sync {
         region: &RegionServer,
         view: &View,
         account: AccountId,
-    ) -> Result<keystead_access::author::StateChange, Fault>;
+    ) -> Result<keystead_auth::author::StateChange, Fault>;
 
     /// Converts a rejection by the state machine to an IAM error.
     fn rejection_error(&self, reason: Reason) -> Fault;
@@ -42,7 +42,7 @@ impl<C: Change> OperatorRequest for C {
         region: &RegionServer,
         view: &View,
         account: AccountId,
-    ) -> Result<keystead_access::author::StateChange, Fault> {
+    ) -> Result<keystead_auth::author::StateChange, Fault> {
         wire::validate_message(self)?;
         Change::command(
             self,

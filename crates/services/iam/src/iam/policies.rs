@@ -9,8 +9,8 @@ use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_crypto::random;
 use keystead_policy::action;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{ManagedPolicy, PolicyUse};
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{ManagedPolicy, PolicyUse};
 use keystead_types::{AccountId, InvalidIdentifier, PolicyId, PolicyName};
 
 use super::call::{Call, ResourceExt};
@@ -38,7 +38,7 @@ operation!(ListPolicies: ListPoliciesRequest => ListPoliciesResponse, |this, cal
 });
 
 impl Change for iam::CreatePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let id = PolicyId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateManagedPolicy {
             policy_id: id.to_string(),
@@ -132,7 +132,7 @@ impl FromStr for PolicyCursor {
 }
 
 impl Change for iam::DeletePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = Some(call.policy_ref(self.policy_arn())?);
         Ok(proto::DeleteEntity { entity }.into())
     }

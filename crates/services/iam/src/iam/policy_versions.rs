@@ -3,8 +3,8 @@
 use keystead_api::iam;
 use keystead_api::query::{Fault, encode_document, messages};
 use keystead_audit::Parameters;
-use keystead_state::PolicyVersion;
-use keystead_state::proto::{self, outcome};
+use keystead_state_machine::PolicyVersion;
+use keystead_state_machine::proto::{self, outcome};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
@@ -20,7 +20,7 @@ operation!(
 );
 
 impl Change for iam::CreatePolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         Ok(proto::CreatePolicyVersion {
             account: policy.account,
@@ -74,7 +74,7 @@ impl Query for iam::ListPolicyVersionsRequest {
 }
 
 impl Change for iam::SetDefaultPolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
@@ -83,7 +83,7 @@ impl Change for iam::SetDefaultPolicyVersionRequest {
 }
 
 impl Change for iam::DeletePolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);

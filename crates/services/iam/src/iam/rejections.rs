@@ -1,8 +1,8 @@
 //! Converts the state machine's rejections to IAM errors.
 
 use keystead_api::query::{Fault, messages};
-use keystead_state::limits;
-use keystead_state::proto::Reason;
+use keystead_state_machine::limits;
+use keystead_state_machine::proto::Reason;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -6,8 +6,8 @@ use keystead_audit::Parameters;
 use keystead_crypto::random;
 use keystead_policy::{action, condition};
 use keystead_region::use_source::UsesOf;
-use keystead_state::limits::ROLE_SESSION_SECONDS;
-use keystead_state::proto::{self, outcome};
+use keystead_state_machine::limits::ROLE_SESSION_SECONDS;
+use keystead_state_machine::proto::{self, outcome};
 use keystead_types::{RoleId, RoleName};
 
 use super::call::{Call, ResourceExt};
@@ -53,7 +53,7 @@ operation!(
 );
 
 impl Change for iam::CreateRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let boundary = self.permissions_boundary.as_deref();
         Ok(proto::CreateRole {
             role_id: RoleId::from_random(random::bytes().map_err(|_| messages::internal())?)
@@ -118,7 +118,7 @@ impl Query for iam::ListRolesRequest {
 }
 
 impl Change for iam::UpdateRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         Ok(proto::UpdateRole {
             account: role.account,
@@ -131,7 +131,7 @@ impl Change for iam::UpdateRoleRequest {
 }
 
 impl Change for iam::UpdateRoleDescriptionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         let description = Some(self.description().to_owned());
@@ -145,7 +145,7 @@ impl Change for iam::UpdateRoleDescriptionRequest {
 }
 
 impl Change for iam::UpdateAssumeRolePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         let trust_policy = documents::validate_trust_policy(self.policy_document())?;
@@ -154,14 +154,14 @@ impl Change for iam::UpdateAssumeRolePolicyRequest {
 }
 
 impl Change for iam::DeleteRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = Some(call.role_ref(self.role_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::PutRolePermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let policy = call.boundary_name_or_arn(self.permissions_boundary())?;
         let (account, role) = (role.account, role.name);
@@ -170,7 +170,7 @@ impl Change for iam::PutRolePermissionsBoundaryRequest {
 }
 
 impl Change for iam::DeleteRolePermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         Ok(proto::DeleteRoleBoundary { account, role }.into())

@@ -1,16 +1,16 @@
 //! Runs an IAM operation: decode, validate, authorise, then read or propose, then audit.
 
 use futures::future::BoxFuture;
-use keystead_access::author::Author;
-use keystead_access::pipeline::Failure;
 use keystead_api::query as wire;
 use keystead_api::query::{Fault, IAM_NAMESPACE, messages};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::author::Author;
+use keystead_auth::pipeline::Failure;
 use keystead_policy::Action;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::proto::outcome;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::outcome;
 
 use super::call::Call;
 use super::{Change, Operation, Query, rejections};

@@ -1,8 +1,8 @@
 //! Gives a simulated request for a role the trust policy and the condition keys of a real request.
 
-use keystead_access::condition_values::ConditionValues;
-use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
-use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
+use keystead_auth::condition_values::ConditionValues;
+use keystead_auth::conditions::{ConditionInputs, RequestSource, Simulation};
+use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_policy::{Context, Document, action};
 use keystead_region::clock;
 use keystead_types::{AccountId, IamArn, IamResource, Principal};

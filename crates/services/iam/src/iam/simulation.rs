@@ -13,7 +13,7 @@ use keystead_policy::{
     Verdict, condition_key, decision_step_bound, explain, is_trust_action,
 };
 use keystead_region::paging::{self, PageByteCounter};
-use keystead_state::{NamedPolicy, PrincipalPolicies};
+use keystead_state_machine::{NamedPolicy, PrincipalPolicies};
 use keystead_types::{AccountId, IamArn, IamResource, RootOrUserArn};
 
 use super::call::Call;

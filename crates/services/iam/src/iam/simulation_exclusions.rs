@@ -6,7 +6,7 @@ use keystead_api::iam::{
 };
 use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_policy::matches_resource;
-use keystead_state::{NamedPolicy, PrincipalPolicies};
+use keystead_state_machine::{NamedPolicy, PrincipalPolicies};
 
 /// Removes the policies that one item of the list identifies.
 pub(super) fn exclude(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keystead_api::iam::{self, Tag};
 use keystead_api::query::{Fault, messages};
 use keystead_crypto::digest::sha256;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
@@ -74,20 +74,14 @@ operation!(
 macro_rules! impl_tag_operations {
     ($name:ident, $reference:ident, $find:ident, $case:expr; $tag:ident $untag:ident $list:ident) => {
         impl Change for iam::$tag {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 Ok(proto::TagEntity { entity, tags: validated_tag_map(&self.tags, $case)? }.into())
             }
         }
 
         impl Change for iam::$untag {
-            fn command(
-                &self,
-                call: Call<'_>,
-            ) -> Result<keystead_access::author::StateChange, Fault> {
+            fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 Ok(proto::UntagEntity { entity, tag_keys: self.tag_keys.clone() }.into())
             }

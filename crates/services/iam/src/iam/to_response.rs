@@ -3,7 +3,7 @@
 use keystead_api::query::encode_document;
 use keystead_api::{Timestamp, iam};
 use keystead_region::policy_text;
-use keystead_state::{Group, ManagedPolicy, PolicyUse, PolicyVersion, Role, User, View};
+use keystead_state_machine::{Group, ManagedPolicy, PolicyUse, PolicyVersion, Role, User, View};
 use keystead_types::{PolicyId, UnixMillis};
 
 use super::call::Call;

@@ -5,7 +5,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_crypto::random;
 use keystead_policy::{action, condition};
-use keystead_state::proto::{self, outcome};
+use keystead_state_machine::proto::{self, outcome};
 use keystead_types::{UserId, UserName};
 
 use super::call::{Call, ResourceExt};
@@ -62,7 +62,7 @@ operation!(
 );
 
 impl Change for iam::CreateUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let boundary = self.permissions_boundary.as_deref();
         Ok(proto::CreateUser {
             user_id: UserId::from_random(random::bytes().map_err(|_| messages::internal())?)
@@ -131,7 +131,7 @@ impl Query for iam::ListUsersRequest {
 }
 
 impl Change for iam::UpdateUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = call.user_ref(self.user_name())?;
         let name = self.new_user_name.as_deref();
         names::rename_command::<UserName>(entity, name, "newUserName", self.new_path.as_deref())
@@ -139,14 +139,14 @@ impl Change for iam::UpdateUserRequest {
 }
 
 impl Change for iam::DeleteUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let entity = Some(call.user_ref(self.user_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::PutUserPermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let user = call.user_ref(self.user_name())?;
         let policy = call.boundary_name_or_arn(self.permissions_boundary())?;
         let (account, user) = (user.account, user.name);
@@ -155,7 +155,7 @@ impl Change for iam::PutUserPermissionsBoundaryRequest {
 }
 
 impl Change for iam::DeleteUserPermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_auth::author::StateChange, Fault> {
         let user = call.user_ref(self.user_name())?;
         let (account, user) = (user.account, user.name);
         Ok(proto::DeletePermissionsBoundary { account, user }.into())

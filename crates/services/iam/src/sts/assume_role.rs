@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::resource::{self, ResolvedTarget, Resource};
-use keystead_access::role_session::*;
-use keystead_access::sessions::{Session, SessionTag};
 use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_api::{messages as errors, sts};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::caller::Caller;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::resource::{self, ResolvedTarget, Resource};
+use keystead_auth::role_session::*;
+use keystead_auth::sessions::{Session, SessionTag};
 use keystead_policy::{Action, action};
-use keystead_state::Role;
+use keystead_state_machine::Role;
 use keystead_types::{IamArn, Principal};
 
 use super::{Operation, issue_credentials, reject_mfa, without_secrets};

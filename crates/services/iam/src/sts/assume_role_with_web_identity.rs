@@ -2,12 +2,12 @@
 //! requests are unsigned: the provider's token identifies the caller.
 
 use futures::future::BoxFuture;
-use keystead_access::audit_identity;
-use keystead_access::role_session::*;
-use keystead_access::web_identity::{SessionRequest, WebIdentity, WebIdentityContext};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::audit_identity;
+use keystead_auth::role_session::*;
+use keystead_auth::web_identity::{SessionRequest, WebIdentity, WebIdentityContext};
 use keystead_types::IamArn;
 
 use super::{issue_credentials, parameters, without_secrets};

@@ -2,10 +2,10 @@
 //! audit record is that of an AssumeRole.
 
 use futures::future::BoxFuture;
-use keystead_access::sessions::{self, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::sessions::{self, Session};
 
 use super::{issue_credentials, without_secrets};
 use crate::query_call::{AttemptResult, QueryCall};

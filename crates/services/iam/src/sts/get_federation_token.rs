@@ -1,15 +1,15 @@
 //! GetFederationToken: temporary credentials for a federated user. Their permissions are the
 //! intersection of the requesting user's policies and the session policies in the request.
 
-use keystead_access::condition_values::ConditionValues;
-use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
-use keystead_access::role_session::{
-    TAG_SESSION_ACTION, inline_policy, managed_policies, packed_policy_percent, session_tags,
-};
-use keystead_access::sessions::{Session, SessionHolder};
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::condition_values::ConditionValues;
+use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
+use keystead_auth::role_session::{
+    TAG_SESSION_ACTION, inline_policy, managed_policies, packed_policy_percent, session_tags,
+};
+use keystead_auth::sessions::{Session, SessionHolder};
 use keystead_policy::{Action, action};
 use keystead_types::Principal;
 

@@ -8,20 +8,20 @@
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use keystead_access::authenticate::{self, ForwardedRequest};
-use keystead_access::author::Author;
-use keystead_access::caller::Caller;
-use keystead_access::credentials::AuthenticationError;
-use keystead_access::pipeline::{Failure, record_identity_use};
-use keystead_access::role_session::*;
-use keystead_access::sessions::{Session, SessionHolder, ViaService};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::authenticate::{self, ForwardedRequest};
+use keystead_auth::author::Author;
+use keystead_auth::caller::Caller;
+use keystead_auth::credentials::AuthenticationError;
+use keystead_auth::pipeline::{Failure, record_identity_use};
+use keystead_auth::role_session::*;
+use keystead_auth::sessions::{Session, SessionHolder, ViaService};
 use keystead_crypto::digest::sha256;
 use keystead_sigv4 as sigv4;
-use keystead_state::View;
-use keystead_state::proto::{self, Reason, outcome};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{self, Reason, outcome};
 use keystead_types::{Principal, ServiceName, UnixMillis};
 
 use super::{issue_credentials, parameters, without_secrets};
@@ -186,7 +186,7 @@ fn forwarded_session(
             return Err(messages::invalid_forwarded_request(why));
         }
         Some(session) => {
-            let id = keystead_access::sessions::new_session_id(call.region, session.account)
+            let id = keystead_auth::sessions::new_session_id(call.region, session.account)
                 .map_err(Fault::from)?;
             Session { id, origin: user.new_session_origin(&call.view), ..Session::clone(session) }
         }

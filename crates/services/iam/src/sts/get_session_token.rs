@@ -1,9 +1,9 @@
 //! GetSessionToken: temporary credentials of a user, or of the root of an account.
 
-use keystead_access::sessions::SessionHolder;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::sessions::SessionHolder;
 use keystead_types::Principal;
 
 use super::{Operation, issue_credentials, reject_mfa, without_secrets};

@@ -1,9 +1,9 @@
 //! GetAccessKeyInfo and DecodeAuthorizationMessage.
 
-use keystead_access::sessions::is_temporary_key_of;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::sessions::is_temporary_key_of;
 use keystead_policy::action;
 
 use super::Operation;

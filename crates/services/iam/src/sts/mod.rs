@@ -13,17 +13,17 @@ mod lookups;
 mod parameters;
 
 use futures::future::BoxFuture;
-use keystead_access::caller::Caller;
-use keystead_access::certificate_session;
-use keystead_access::role_session::{SessionBuilder, source_access_key};
-use keystead_access::sessions::{self, Session, SessionHolder};
 use keystead_api::query::{self, Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, sts};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::caller::Caller;
+use keystead_auth::certificate_session;
+use keystead_auth::role_session::{SessionBuilder, source_access_key};
+use keystead_auth::sessions::{self, Session, SessionHolder};
 use keystead_policy::{Document, Kind};
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_state::{AWS_POLICY_RULES_VERSION, IAM_CONDITIONS_VERSION, View};
+use keystead_state_machine::{AWS_POLICY_RULES_VERSION, IAM_CONDITIONS_VERSION, View};
 use keystead_types::{AccountId, UnixMillis};
 
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use keystead_kmip_wire::codes::{Operation, Reason};
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::Item;
-use keystead_state::may_share_name;
-use keystead_state::proto::{ChangeStoredKeys, StoredKeyRecord};
+use keystead_state_machine::may_share_name;
+use keystead_state_machine::proto::{ChangeStoredKeys, StoredKeyRecord};
 use keystead_stored_keys::{Scope, Step, action};
 
 use crate::bookmarks::Bookmarks;

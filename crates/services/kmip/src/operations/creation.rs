@@ -6,7 +6,7 @@ use keystead_kmip_wire::attribute_rules::Setter;
 use keystead_kmip_wire::codes::{ObjectType, Operation, Reason, algorithm, key_format, link_type};
 use keystead_kmip_wire::ttlv::{Item, Value};
 use keystead_kmip_wire::{tags, take_key_value_attributes};
-use keystead_state::proto::{ChangeStoredKeys, NewStoredKey};
+use keystead_state_machine::proto::{ChangeStoredKeys, NewStoredKey};
 use keystead_stored_keys::{Step, action};
 use keystead_types::RequestId;
 

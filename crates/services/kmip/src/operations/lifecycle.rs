@@ -3,7 +3,7 @@
 use keystead_kmip_wire::codes::{Operation, Reason, State};
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::{Item, Value};
-use keystead_state::proto::{ChangeStoredKeys, StoredKeyUpdate};
+use keystead_state_machine::proto::{ChangeStoredKeys, StoredKeyUpdate};
 use keystead_stored_keys::{Step, action, update_of};
 
 use super::call::{Call, Response, id_item};

@@ -7,8 +7,8 @@ use keystead_crypto::digest::sha256;
 use keystead_kmip_wire::codes::{Operation, Reason};
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::{Item, Value, encode_all};
-use keystead_state::View;
-use keystead_state::proto::StoredKeyRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::StoredKeyRecord;
 use keystead_stored_keys::{Step, action};
 use keystead_types::KeyId;
 

@@ -9,7 +9,7 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::convert;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 use zeroize::Zeroizing;
 

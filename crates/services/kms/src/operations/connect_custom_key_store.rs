@@ -2,7 +2,7 @@
 
 use keystead_api::kms;
 use keystead_policy::action;
-use keystead_state::proto::Connection::{Connected, Connecting, Disconnected};
+use keystead_state_machine::proto::Connection::{Connected, Connecting, Disconnected};
 
 use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;

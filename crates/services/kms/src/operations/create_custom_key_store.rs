@@ -2,8 +2,8 @@
 
 use keystead_api::{Error, kms, messages};
 use keystead_policy::action;
-use keystead_state::proto::{self, Connection};
-use keystead_state::{Backend, KeyStore};
+use keystead_state_machine::proto::{self, Connection};
+use keystead_state_machine::{Backend, KeyStore};
 
 use super::{
     Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target,

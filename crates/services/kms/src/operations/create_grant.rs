@@ -1,11 +1,11 @@
 //! CreateGrant: lets a principal use a key for the operations named.
 
-use keystead_access::authorisation_query::PreparedGrant;
-use keystead_access::grant_token;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::authorisation_query::PreparedGrant;
+use keystead_auth::grant_token;
 use keystead_crypto::random;
 use keystead_policy::{action, condition};
-use keystead_state::{Grant, Key, proto};
+use keystead_state_machine::{Grant, Key, proto};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
 use super::key_material::parse_enum;

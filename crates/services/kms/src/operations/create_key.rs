@@ -1,14 +1,14 @@
 //! CreateKey: creates a key, which is usable at once unless its key material must be imported.
 
-use keystead_access::conditions::KeyProperties;
-use keystead_access::transit_input::{NewKey, TransitInput};
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::conditions::KeyProperties;
+use keystead_auth::transit_input::{NewKey, TransitInput};
 use keystead_crypto::copy_proof::{CopyProof, ORIGINAL_TAG};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_policy::{action, condition};
 use keystead_region::materials::KeyAttributes;
-use keystead_state::{Pairs, preview_key, proto};
+use keystead_state_machine::{Pairs, preview_key, proto};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::key_material::parse_enum;

@@ -5,8 +5,8 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::double_encryption::DoubleEncryption;
 use keystead_crypto::material::KeyMaterial;
 use keystead_key_stores::{Fault, RequestMetadata, hsm_key_label};
-use keystead_state::proto::{Connection, StoredKey};
-use keystead_state::{Backend, Key};
+use keystead_state_machine::proto::{Connection, StoredKey};
+use keystead_state_machine::{Backend, Key};
 use keystead_types::{KeyId, KeySpec, MaterialId, Origin};
 use zeroize::Zeroizing;
 

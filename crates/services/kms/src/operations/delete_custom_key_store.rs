@@ -2,7 +2,7 @@
 
 use keystead_api::kms;
 use keystead_policy::action;
-use keystead_state::proto::{self, Connection};
+use keystead_state_machine::proto::{self, Connection};
 
 use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;

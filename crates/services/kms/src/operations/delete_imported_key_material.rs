@@ -2,7 +2,7 @@
 
 use keystead_api::{kms, messages};
 use keystead_policy::action;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::proto::{self, Reason};
 use keystead_types::{KeySpec, MaterialId};
 
 use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target};

@@ -7,7 +7,7 @@ use keystead_crypto::fips::Service;
 use keystead_crypto::spec::Spec;
 use keystead_policy::{action, condition};
 use keystead_region::convert;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::tang::{ADDRESSES_TAG, ALIAS_PREFIX, MACHINE_TAG, allows_address};
 use keystead_types::{KeyAgreementAlgorithm, KeyUsage};
 

@@ -3,8 +3,8 @@
 use keystead_api::kms;
 use keystead_policy::action;
 use keystead_region::{convert, paging};
-use keystead_state::proto::ProxyBackend;
-use keystead_state::{Backend, KeyStore};
+use keystead_state_machine::proto::ProxyBackend;
+use keystead_state_machine::{Backend, KeyStore};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, key_store};
 

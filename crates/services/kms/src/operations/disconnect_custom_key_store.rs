@@ -2,10 +2,10 @@
 
 use keystead_api::kms;
 use keystead_policy::action;
-use keystead_state::proto::Connection::{
+use keystead_state_machine::proto::Connection::{
     Connected, Connecting, Disconnected, Disconnecting, Failed,
 };
-use keystead_state::proto::command;
+use keystead_state_machine::proto::command;
 
 use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;

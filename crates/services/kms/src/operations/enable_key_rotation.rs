@@ -2,7 +2,7 @@
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::{action, condition};
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::{
     Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, rotation_checks,

@@ -1,11 +1,11 @@
 //! The alias that a key gets in the change that creates it.
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::resolve::Resolver;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::resolve::Resolver;
 use keystead_policy::{Action, action};
 use keystead_region::region::RegionServer;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 use keystead_types::KeyId;
 
 use super::{Call, Outcome, Target, TargetName, enable_key_rotation};

@@ -3,8 +3,8 @@
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_key_stores::Fault;
 use keystead_policy::action;
-use keystead_state::Backend;
-use keystead_state::proto::Connection;
+use keystead_state_machine::Backend;
+use keystead_state_machine::proto::Connection;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, key_store};
 use crate::recipient;

@@ -3,7 +3,7 @@
 use keystead_api::{kms, messages};
 use keystead_policy::action;
 use keystead_region::convert;
-use keystead_state::{Key, MaterialState};
+use keystead_state_machine::{Key, MaterialState};
 use keystead_types::{KeyState, UnixMillis};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, custom_store_key};

@@ -4,8 +4,8 @@ use keystead_api::{Error, kms, messages};
 use keystead_crypto::import::{WrappingAlgorithm, WrappingKey};
 use keystead_policy::{action, condition};
 use keystead_region::convert;
-use keystead_state::Key;
-use keystead_state::proto::{self, command};
+use keystead_state_machine::Key;
+use keystead_state_machine::proto::{self, command};
 use keystead_types::{KeySpec, UnixMillis};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target};

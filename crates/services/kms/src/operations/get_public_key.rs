@@ -6,7 +6,7 @@ use keystead_crypto::spec;
 use keystead_policy::action;
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 use super::metadata::{algorithm_names, customer_master_key_spec, enum_values};
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, key_material};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::NamedPrincipal;
 use keystead_region::convert;
-use keystead_state::{Grant, GrantConstraints, GrantPrincipal, Pairs, proto};
+use keystead_state_machine::{Grant, GrantConstraints, GrantPrincipal, Pairs, proto};
 use keystead_types::{AccountId, KeyArn, Principal};
 
 use super::Call;

@@ -5,8 +5,8 @@ use keystead_api::{Error, ErrorCode, Timestamp, kms, messages};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
 use keystead_policy::{action, condition};
 use keystead_region::materials::KeyAttributes;
-use keystead_state::Key;
-use keystead_state::proto::{self, ImportIntent, Reason};
+use keystead_state_machine::Key;
+use keystead_state_machine::proto::{self, ImportIntent, Reason};
 use keystead_types::{KeySpec, MaterialId, Origin, UnixMillis};
 
 use super::{

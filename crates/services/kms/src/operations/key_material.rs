@@ -8,7 +8,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::OperationError;
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec::{self, Spec};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 use super::key_version::{self, Purpose};
 use super::{Call, DeferredResult, require_valid};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use keystead_api::{Error, ErrorCode};
 use keystead_key_stores::{Fault, KeyStoreClient, RequestMetadata};
-use keystead_state::KeyStore;
-use keystead_state::proto::{self, Connection};
+use keystead_state_machine::KeyStore;
+use keystead_state_machine::proto::{self, Connection};
 
 use super::Call;
 

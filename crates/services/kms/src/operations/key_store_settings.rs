@@ -4,8 +4,8 @@
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
 use keystead_key_stores::{Fault, LoginReason, encrypt_secret};
-use keystead_state::proto::ProxyBackend;
-use keystead_state::{Backend, KeyStore};
+use keystead_state_machine::proto::ProxyBackend;
+use keystead_state_machine::{Backend, KeyStore};
 
 use super::key_store::{self, validation_error};
 use super::{Call, Parameters};

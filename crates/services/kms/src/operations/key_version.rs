@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_auth::transit_input::TransitInput;
 use keystead_crypto::material::KeyMaterial;
 use keystead_policy::{Action, action};
-use keystead_state::{Key, Material};
+use keystead_state_machine::{Key, Material};
 use keystead_types::{KeySpec, Origin};
 
 use super::{Call, Event};

@@ -1,12 +1,12 @@
 //! ListAliases: lists the aliases of the caller's account, or of one key.
 
-use keystead_access::pending_managed_key::predefined_aliases;
-use keystead_access::resolve::Resolver;
-use keystead_access::resource::ResolvedTarget;
 use keystead_api::{Error, kms, messages};
+use keystead_auth::pending_managed_key::predefined_aliases;
+use keystead_auth::resolve::Resolver;
+use keystead_auth::resource::ResolvedTarget;
 use keystead_policy::action;
 use keystead_region::{convert, paging};
-use keystead_state::Alias;
+use keystead_state_machine::Alias;
 use keystead_types::{AliasArn, AliasName, KeyId};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target};

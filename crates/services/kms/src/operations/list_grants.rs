@@ -3,7 +3,7 @@
 use keystead_api::kms;
 use keystead_policy::{action, condition};
 use keystead_region::paging;
-use keystead_state::Grant;
+use keystead_state_machine::Grant;
 use keystead_types::GrantId;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, grants};

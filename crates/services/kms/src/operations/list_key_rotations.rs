@@ -3,7 +3,7 @@
 use keystead_api::{Error, kms, messages};
 use keystead_policy::action;
 use keystead_region::{convert, paging};
-use keystead_state::{Key, Material, MaterialState};
+use keystead_state_machine::{Key, Material, MaterialState};
 use keystead_types::{MaterialId, Origin};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, rotation_checks};

@@ -3,7 +3,7 @@
 use keystead_api::kms;
 use keystead_crypto::spec;
 use keystead_region::convert;
-use keystead_state::{Backend, Key, View};
+use keystead_state_machine::{Backend, Key, View};
 use keystead_types::{KeyArn, KeyState, Origin, Region, UnixMillis};
 
 pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {

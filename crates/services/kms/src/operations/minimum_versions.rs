@@ -1,10 +1,10 @@
 //! Sets `min_decryption_version` and `min_encryption_version`. Only the transit API calls this. The
 //! input names the key, and the request's context names the versions.
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::transit_input::TransitInput;
 use keystead_policy::action;
-use keystead_state::{Key, proto};
+use keystead_state_machine::{Key, proto};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target};
 use crate::propose;

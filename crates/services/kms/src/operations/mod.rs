@@ -80,12 +80,12 @@ mod signing_scheme;
 mod symmetric;
 mod tags;
 
-use keystead_access::pipeline::Failure;
-use keystead_access::target::{Target, TargetName};
 use keystead_api::{Error, Message};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::pipeline::Failure;
+use keystead_auth::target::{Target, TargetName};
 use keystead_crypto::fips::Service;
-use keystead_state::proto::outcome::Result as Outcome;
+use keystead_state_machine::proto::outcome::Result as Outcome;
 
 use crate::call::Call;
 

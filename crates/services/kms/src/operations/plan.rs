@@ -1,7 +1,7 @@
 //! What the steps shared by all operations, such as authorisation, need to know about a request.
 
-use keystead_access::target::Target;
 use keystead_api::{Error, kms};
+use keystead_auth::target::Target;
 use keystead_policy::Action;
 use keystead_types::KeySpec;
 

@@ -1,9 +1,9 @@
 //! PutKeyPolicy: replaces the key policy.
 
-use keystead_access::conditions::KeyProperties;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::conditions::KeyProperties;
 use keystead_policy::{Document, Kind, MAX_KEY_POLICY_BYTES, Reason, action, condition};
-use keystead_state::proto;
+use keystead_state_machine::proto;
 use keystead_types::{AccountId, lower_hex};
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;

@@ -1,7 +1,7 @@
 //! ReEncrypt: changes the key or context of a ciphertext without exposing the plaintext.
 
-use keystead_access::resource::Resource;
 use keystead_api::{Error, kms};
+use keystead_auth::resource::Resource;
 use keystead_policy::{action, condition};
 use keystead_types::KeyUsage;
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use keystead_access::conditions::KeyProperties;
-use keystead_access::resource::Resource;
 use keystead_api::{Error, kms, messages};
+use keystead_auth::conditions::KeyProperties;
+use keystead_auth::resource::Resource;
 use keystead_policy::{action, condition};
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Key, MultiRegion, Replica, Revision};
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Key, MultiRegion, Replica, Revision};
 use keystead_types::{KeyState, Region};
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use keystead_api::{Error, ErrorCode, kms};
 use keystead_policy::action;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, TargetName};
 use crate::propose;

@@ -2,7 +2,7 @@
 
 use keystead_api::{Error, kms};
 use keystead_policy::{action, condition};
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Target, grants};
 use crate::propose;

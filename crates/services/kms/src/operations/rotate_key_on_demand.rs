@@ -2,7 +2,7 @@
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::action;
-use keystead_state::proto::{self, Reason};
+use keystead_state_machine::proto::{self, Reason};
 use keystead_types::{KeySpec, Origin};
 
 use super::{

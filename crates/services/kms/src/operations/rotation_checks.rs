@@ -1,8 +1,8 @@
 //! Precondition checks shared by the key rotation operations.
 
-use keystead_access::transit_input::TRANSIT_PROTOCOL;
 use keystead_api::{Error, messages};
-use keystead_state::TRANSIT_VERSION;
+use keystead_auth::transit_input::TRANSIT_PROTOCOL;
+use keystead_state_machine::TRANSIT_VERSION;
 use keystead_types::{KeySpec, Origin};
 
 use super::Call;

@@ -1,6 +1,6 @@
 //! The rules that are the same for all requests of an operation.
 
-use keystead_access::resource::Resource;
+use keystead_auth::resource::Resource;
 use keystead_policy::Action;
 use keystead_types::KeyUsage;
 

@@ -3,7 +3,7 @@
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::{action, condition};
 use keystead_region::convert;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 use keystead_types::UnixMillis;
 
 use super::{Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target};

@@ -3,7 +3,7 @@
 use keystead_api::{Error, kms, messages};
 use keystead_crypto::spec;
 use keystead_policy::{Action, condition};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
 
 use super::key_material::parse_enum;

@@ -1,12 +1,12 @@
 //! Encryption and decryption with `SYMMETRIC_DEFAULT` keys.
 
 use bytes::Bytes;
-use keystead_access::transit_input::VaultCiphertext;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_auth::transit_input::VaultCiphertext;
 use keystead_crypto::blob::{self, ParsedBlob};
 use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::material::KeyMaterial;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::MaterialId;
 use zeroize::Zeroizing;
 

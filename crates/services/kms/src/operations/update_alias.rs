@@ -2,7 +2,7 @@
 
 use keystead_api::kms;
 use keystead_policy::action;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName};
 use crate::propose;

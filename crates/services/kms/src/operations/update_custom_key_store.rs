@@ -2,8 +2,8 @@
 
 use keystead_api::kms;
 use keystead_policy::action;
-use keystead_state::proto::Connection::{Connected, Disconnected};
-use keystead_state::{Backend, KeyStore, proto};
+use keystead_state_machine::proto::Connection::{Connected, Disconnected};
+use keystead_state_machine::{Backend, KeyStore, proto};
 
 use super::{
     Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store, key_store_settings,

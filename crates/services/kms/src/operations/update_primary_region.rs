@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use keystead_access::authorise::Authoriser;
-use keystead_access::condition_values::ConditionValues;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
-use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_api::{Error, kms, messages};
+use keystead_auth::authorise::Authoriser;
+use keystead_auth::condition_values::ConditionValues;
+use keystead_auth::conditions::{ConditionInputs, RequestSource};
+use keystead_auth::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_policy::{Action, action, condition};
 use keystead_region::peer_queries::ReplicaDetails;
-use keystead_state::{Key, Policy, proto};
+use keystead_state_machine::{Key, Policy, proto};
 use keystead_types::{KeyArn, Region};
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, key_state};

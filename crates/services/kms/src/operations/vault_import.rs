@@ -2,15 +2,17 @@
 //! permissions and the audit records of AWS's operations, and the import also needs [`ADD_ACTION`].
 //! Only the transit API calls them.
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::transit_input::TransitInput;
 use keystead_crypto::material::{KeyMaterial, MaterialError};
 use keystead_crypto::{vault, vault_signing};
 use keystead_policy::{Action, action, condition};
 use keystead_region::materials::KeyAttributes;
-use keystead_state::limits::{MAX_VAULT_VERSION, VAULT_VERSIONS_PER_KEY, VERSIONS_PER_KEY_PAIR};
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Key, TRANSIT_VERSION};
+use keystead_state_machine::limits::{
+    MAX_VAULT_VERSION, VAULT_VERSIONS_PER_KEY, VERSIONS_PER_KEY_PAIR,
+};
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Key, TRANSIT_VERSION};
 use keystead_types::{KeySpec, Origin};
 
 use super::get_parameters_for_import::GetParametersForImport;

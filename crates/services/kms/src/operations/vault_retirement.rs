@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::transit_input::TransitInput;
 use keystead_policy::action;
-use keystead_state::proto;
+use keystead_state_machine::proto;
 
 use super::vault_import::{ADDING_RULES, adding_plan, record_versions};
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target};

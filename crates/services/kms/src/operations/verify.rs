@@ -1,7 +1,7 @@
 //! Verify: checks a signature. An invalid signature gives an error, not `SignatureValid: false`.
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{kms, messages};
+use keystead_auth::transit_input::TransitInput;
 use keystead_crypto::public_key::SaltLength;
 use keystead_policy::action;
 use keystead_types::KeyUsage;

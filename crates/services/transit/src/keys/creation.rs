@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use keystead_access::transit_input::{self, TransitInput};
 use keystead_api::{ErrorCode, kms, messages};
+use keystead_auth::transit_input::{self, TransitInput};
 use keystead_kms::operations::create_key::CreateKey;
-use keystead_state::proto::TransitTraits;
-use keystead_state::{Key, TRANSIT_VERSION};
+use keystead_state_machine::proto::TransitTraits;
+use keystead_state_machine::{Key, TRANSIT_VERSION};
 
 use super::lookup::stored;
 use super::public_keys;

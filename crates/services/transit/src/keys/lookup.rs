@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_api::{ErrorCode, kms, messages};
 use keystead_kms::operations::describe_key::DescribeKey;
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 use crate::call::{Call, KeyName};
 use crate::fault::Fault;

@@ -3,10 +3,10 @@
 
 use base64_simd::STANDARD;
 use bytes::Bytes;
-use keystead_access::transit_input::TransitInput;
 use keystead_api::kms;
+use keystead_auth::transit_input::TransitInput;
 use keystead_kms::operations::vault_import::{GetParametersForVaultImport, ImportVaultVersions};
-use keystead_state::proto::TransitTraits;
+use keystead_state_machine::proto::TransitTraits;
 use serde_json::json;
 
 use super::creation::NewKey;

@@ -6,7 +6,7 @@ use base64_simd::STANDARD;
 use keystead_api::kms;
 use keystead_crypto::public_key::SaltLength;
 use keystead_kms::operations::get_public_key::{self, GetPublicKey};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{KeySpec, KeyUsage};
 use serde_json::json;
 

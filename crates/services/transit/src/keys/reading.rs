@@ -2,8 +2,8 @@
 
 use keystead_api::kms;
 use keystead_kms::operations::list_aliases::ListAliases;
-use keystead_state::proto::TransitTraits;
-use keystead_state::{Key, Material};
+use keystead_state_machine::proto::TransitTraits;
+use keystead_state_machine::{Key, Material};
 use keystead_types::{KeySpec, KeyState, KeyUsage};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! The routes that retire versions from Vault, and reinstate them.
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::kms;
+use keystead_auth::transit_input::TransitInput;
 use keystead_kms::operations::vault_retirement::{ReinstateVaultVersions, RetireVaultVersions};
 use serde_json::Value;
 

@@ -1,14 +1,14 @@
 //! The route `config`.
 
-use keystead_access::transit_input::TransitInput;
 use keystead_api::{Error, kms};
+use keystead_auth::transit_input::TransitInput;
 use keystead_kms::Input;
 use keystead_kms::operations::disable_key_rotation::DisableKeyRotation;
 use keystead_kms::operations::enable_key_rotation::EnableKeyRotation;
 use keystead_kms::operations::minimum_versions::{Minimums, SetMinimumVersions};
 use keystead_kms::operations::tag_resource::TagResource;
-use keystead_state::Key;
-use keystead_state::limits::TRANSIT_ROTATION_DAYS;
+use keystead_state_machine::Key;
+use keystead_state_machine::limits::TRANSIT_ROTATION_DAYS;
 use keystead_types::{KeySpec, Origin};
 
 use super::lookup::{arn_of, find};

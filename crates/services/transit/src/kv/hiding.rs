@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::View;
-use keystead_state::proto::{ChangeStoredKeys, KvDetails, StoredKeyUpdate};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{ChangeStoredKeys, KvDetails, StoredKeyUpdate};
 use keystead_stored_keys::{Scope, Step, action, update_of};
 use serde_json::Value;
 

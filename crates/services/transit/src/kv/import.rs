@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_crypto::constant_time_eq;
-use keystead_state::View;
-use keystead_state::proto::{KvDetails, StoredKeyRecord};
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{KvDetails, StoredKeyRecord};
 use keystead_stored_keys::{Scope, Step, Use, action};
 use keystead_types::{KeyId, UnixMillis};
 use serde_json::json;

@@ -8,9 +8,9 @@ mod reading;
 mod versions;
 mod writing;
 
-use keystead_access::transit_input::KV_PROTOCOL;
 use keystead_api::messages;
-use keystead_state::proto::MountRecord;
+use keystead_auth::transit_input::KV_PROTOCOL;
+use keystead_state_machine::proto::MountRecord;
 use keystead_stored_keys::{self as stored_keys, Scope, Step, action};
 use keystead_types::kv_limits::check_path;
 

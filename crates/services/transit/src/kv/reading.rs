@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use keystead_api::messages;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_stored_keys::{Fetched, Scope, Step, Use, action};
 use keystead_types::kv_limits::MAX_VERSIONS;
 use parking_lot::Mutex;

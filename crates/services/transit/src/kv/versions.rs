@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use keystead_state::View;
-use keystead_state::kv::KV_DETAILS_VERSION;
-use keystead_state::proto::{
+use keystead_state_machine::View;
+use keystead_state_machine::kv::KV_DETAILS_VERSION;
+use keystead_state_machine::proto::{
     ChangeStoredKeys, KvDetails, NewStoredKey, StoredKeyProtocol, StoredKeyRecord,
 };
 use keystead_stored_keys::KV_VERSION_MARK;

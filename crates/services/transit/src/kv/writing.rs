@@ -1,8 +1,8 @@
 //! Writes the next version of a path.
 
 use keystead_api::{ErrorCode, ExactJson};
-use keystead_state::View;
-use keystead_state::proto::KvDetails;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::KvDetails;
 use keystead_stored_keys::{Scope, Step, action};
 use keystead_types::KeyId;
 use keystead_types::kv_limits::MAX_DATA_BYTES;

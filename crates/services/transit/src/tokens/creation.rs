@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use keystead_access::caller::Caller;
-use keystead_access::role_session::{SessionBuilder, source_access_key};
-use keystead_access::sessions::{self, Session, SessionHolder, SessionKind};
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::caller::Caller;
+use keystead_auth::role_session::{SessionBuilder, source_access_key};
+use keystead_auth::sessions::{self, Session, SessionHolder, SessionKind};
 use keystead_crypto::bearer_token;
 use keystead_region::region::RegionServer;
-use keystead_state::View;
-use keystead_state::limits::{TOKENS_PER_ACCOUNT, TOKENS_PER_REGION};
-use keystead_state::proto::{CreateToken, Reason, TokenRecord};
+use keystead_state_machine::View;
+use keystead_state_machine::limits::{TOKENS_PER_ACCOUNT, TOKENS_PER_REGION};
+use keystead_state_machine::proto::{CreateToken, Reason, TokenRecord};
 use keystead_types::UnixMillis;
 use serde_json::json;
 

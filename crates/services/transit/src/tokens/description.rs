@@ -1,7 +1,7 @@
 //! Describes a token in the two forms of Vault: for a lookup, and for a login or a renewal.
 
-use keystead_access::caller::Caller;
-use keystead_state::proto::TokenRecord;
+use keystead_auth::caller::Caller;
+use keystead_state_machine::proto::TokenRecord;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 

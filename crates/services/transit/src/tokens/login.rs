@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use keystead_access::caller::Caller;
-use keystead_access::sessions::{Session, SessionKind};
-use keystead_access::token_proof;
 use keystead_api::messages;
 use keystead_audit::Event;
+use keystead_auth::caller::Caller;
+use keystead_auth::sessions::{Session, SessionKind};
+use keystead_auth::token_proof;
 use keystead_crypto::digest::sha256;
 use keystead_net::client_certificate::CertIdentity;
 use keystead_net::workloads;
-use keystead_state::proto::{TokenLogin, TokenRecord};
-use keystead_state::{Role, TRANSIT_VERSION, View};
+use keystead_state_machine::proto::{TokenLogin, TokenRecord};
+use keystead_state_machine::{Role, TRANSIT_VERSION, View};
 use serde_json::json;
 
 use super::creation::{record_of, store};

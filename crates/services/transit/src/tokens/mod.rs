@@ -6,12 +6,12 @@ pub(crate) mod login;
 mod renewal;
 pub(crate) mod target;
 
-use keystead_access::caller::Caller;
-use keystead_access::credentials::{AuthenticationError, Credentials};
 use keystead_audit::{Event, Parameters};
+use keystead_auth::caller::Caller;
+use keystead_auth::credentials::{AuthenticationError, Credentials};
 use keystead_crypto::bearer_token;
-use keystead_state::View;
-use keystead_state::proto::RevokeToken;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::RevokeToken;
 
 use self::creation::NewToken;
 use self::target::{Found, Target};

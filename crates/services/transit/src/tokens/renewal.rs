@@ -1,9 +1,9 @@
 //! The routes that renew a token.
 
-use keystead_access::caller::Caller;
 use keystead_audit::{Event, Parameters};
-use keystead_state::View;
-use keystead_state::proto::{RenewToken, TokenRecord};
+use keystead_auth::caller::Caller;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::{RenewToken, TokenRecord};
 use keystead_types::UnixMillis;
 
 use super::creation::CAPPED;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use keystead_access::caller::Caller;
-use keystead_access::sessions::Session;
-use keystead_access::token_proof;
 use keystead_api::Error;
+use keystead_auth::caller::Caller;
+use keystead_auth::sessions::Session;
+use keystead_auth::token_proof;
 use keystead_crypto::bearer_token;
-use keystead_state::View;
-use keystead_state::proto::TokenRecord;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::TokenRecord;
 use keystead_types::{Principal, UnixMillis};
 
 use crate::call::Call;

@@ -17,9 +17,9 @@ use keystead_crypto::seal;
 use keystead_lifecycle::boot::{DATABASE_DIR, SNAPSHOTS_DIR};
 use keystead_raft::traits::Store;
 use keystead_raft::{Member, NodeMetadata, RocksStore, SnapshotStore, offline};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{Command, Key, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{Command, Key, View, apply};
 use keystead_types::{GrantOperation, KeyId};
 use serde_json::json;
 

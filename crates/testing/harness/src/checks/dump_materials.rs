@@ -9,7 +9,7 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::material::MaterialBinding;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
-use keystead_state::{Key, View};
+use keystead_state_machine::{Key, View};
 use keystead_types::Region;
 
 /// Arguments of `materials`.

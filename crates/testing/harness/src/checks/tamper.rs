@@ -10,8 +10,8 @@ use keystead_crypto::seal;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_raft::traits::Store;
 use keystead_raft::{NodeMetadata, RocksStore, offline};
-use keystead_state::Command;
-use keystead_state::proto::{PutKeyPolicy, command, outcome};
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::{PutKeyPolicy, command, outcome};
 use keystead_types::KeyId;
 
 /// Arguments of `tamper`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use keystead_state::proto::outcome;
+use keystead_state_machine::proto::outcome;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 

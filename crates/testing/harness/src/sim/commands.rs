@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_raft::{HealingOptions, Timings};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, SealedRootRecord};
-use keystead_state::{Command, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{CreateAccount, DomainKeyRecord, Initialise, SealedRootRecord};
+use keystead_state_machine::{Command, View};
 use keystead_types::{AccessKeyId, AccountId, ClusterId, Region};
 
 /// Returns the production timings, but with frequent snapshots and a short log.

@@ -1,9 +1,9 @@
 //! Commands for keys, whose material is made up, and how simulated clients propose them.
 
 use anyhow::{Context, Result, ensure};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, outcome};
-use keystead_state::{CLUSTER_VERSION, Command};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, outcome};
+use keystead_state_machine::{CLUSTER_VERSION, Command};
 use keystead_types::{KeyId, KeySpec, KeyUsage, Origin};
 
 use super::host::Host;

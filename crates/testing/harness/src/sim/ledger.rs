@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use keystead_raft::Status;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{NodeId, UnixMillis};
 
 use super::commands::creation_index;

@@ -18,7 +18,7 @@ use keystead_raft::{
     AckReport, HistoryReport, Inbox, IncomingSnapshot, MemberInfo, MembershipChange,
     MembershipChangeError, MembershipStatus, NextRootKey, NotLeader, ProposeError, SnapshotData,
 };
-use keystead_state::{Outcome, StateDigest};
+use keystead_state_machine::{Outcome, StateDigest};
 use keystead_types::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

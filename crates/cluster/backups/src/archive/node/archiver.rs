@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use keystead_crypto::keyring::Keyring;
 use keystead_raft::Node;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Command, View, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{Command, View, required_version};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 

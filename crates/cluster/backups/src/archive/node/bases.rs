@@ -9,9 +9,9 @@ use keystead_background::{idle, spawn_blocking};
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::SealKind;
 use keystead_lifecycle::backup;
-use keystead_state::View;
-use keystead_state::proto::Tick;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::View;
+use keystead_state_machine::proto::Tick;
+use keystead_state_machine::proto::command::Operation;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 

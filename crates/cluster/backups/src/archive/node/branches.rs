@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use keystead_state::proto::Tenure;
+use keystead_state_machine::proto::Tenure;
 use keystead_types::UnixMillis;
 
 use super::archiver::Archiver;

@@ -8,7 +8,7 @@ use std::io;
 use keystead_background::idle;
 use keystead_lifecycle::backup::proto::{self, SegmentHeader};
 use keystead_raft::{Landmark, Node};
-use keystead_state::View;
+use keystead_state_machine::View;
 use tokio::time::{Instant, sleep};
 
 use super::archiver::{Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT};

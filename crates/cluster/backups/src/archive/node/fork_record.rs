@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_background::{Next, Periodic, idle, repeat};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChooseHistory, Tenure};
-use keystead_state::{LINEAGE_VERSION, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChooseHistory, Tenure};
+use keystead_state_machine::{LINEAGE_VERSION, View};
 use keystead_types::UnixMillis;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

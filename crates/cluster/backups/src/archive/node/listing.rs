@@ -6,7 +6,7 @@
 use std::io;
 
 use keystead_crypto::keyring::Keyring;
-use keystead_storage::{DRAFT_SUFFIX, ErrorKind};
+use keystead_object_store::{DRAFT_SUFFIX, ErrorKind};
 
 use crate::archive::folder::{ArchiveFolder, PAGE};
 use crate::archive::names::{SEGMENTS, SegmentName};

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use keystead_background::{Next, Periodic, repeat};
 use keystead_crypto::keyring::Keyring;
+use keystead_object_store::ErrorKind;
 use keystead_raft::Node;
-use keystead_state::proto::Tick;
-use keystead_state::proto::command::Operation;
-use keystead_storage::ErrorKind;
+use keystead_state_machine::proto::Tick;
+use keystead_state_machine::proto::command::Operation;
 use tokio::time::{Instant, sleep};
 
 use super::archiver::Archiver;

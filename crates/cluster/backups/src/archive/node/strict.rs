@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use keystead_background::every;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ConfirmArchived, SetStrictArchive};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ConfirmArchived, SetStrictArchive};
 use tokio::time::timeout;
 
 use super::archiver::{Archiver, IDLE_POLL_INTERVAL};

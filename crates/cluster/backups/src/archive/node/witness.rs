@@ -8,8 +8,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use keystead_raft::Node;
-use keystead_state::proto::Tick;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::Tick;
+use keystead_state_machine::proto::command::Operation;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::archiver::{Archiver, BARRIER_RETRY_DELAY, BARRIER_TIMEOUT, POLL_INTERVAL};

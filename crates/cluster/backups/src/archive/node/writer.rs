@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_background::{Next, Periodic, idle, repeat};
 use keystead_lifecycle::backup::proto::{self, LogEntry, SegmentHeader};
+use keystead_object_store::ErrorKind;
 use keystead_raft::{CommittedEntry, Landmark};
-use keystead_state::View;
-use keystead_storage::ErrorKind;
+use keystead_state_machine::View;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::archiver::{Archiver, IDLE_POLL_INTERVAL, POLL_INTERVAL};

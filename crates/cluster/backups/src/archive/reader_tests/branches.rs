@@ -1,6 +1,6 @@
 //! Archives with several histories, added bases, and earlier times.
 
-use keystead_state::proto::{Ancestry, ReplacedIncarnation};
+use keystead_state_machine::proto::{Ancestry, ReplacedIncarnation};
 use keystead_types::Incarnation;
 
 use super::cluster::{Cluster, accounts};

@@ -7,10 +7,10 @@ use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_lifecycle::backup;
 use keystead_lifecycle::backup::proto::{Landmark, LogEntry, SegmentHeader};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{Ancestry, CreateAccount, Initialise};
-use keystead_state::{CLUSTER_VERSION, Command, View, apply};
-use keystead_storage::testkit::MemoryStore;
+use keystead_object_store::testkit::MemoryStore;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{Ancestry, CreateAccount, Initialise};
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, apply};
 use prost::Message;
 
 use crate::archive::names::{BaseName, SegmentName};

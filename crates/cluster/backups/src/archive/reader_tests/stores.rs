@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use keystead_storage::testkit::{Faults, Refusal};
-use keystead_storage::{ErrorKind, Operation};
+use keystead_object_store::testkit::{Faults, Refusal};
+use keystead_object_store::{ErrorKind, Operation};
 use keystead_types::Incarnation;
 use parking_lot::Mutex;
 use tokio::time::Instant;

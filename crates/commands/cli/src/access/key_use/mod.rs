@@ -23,7 +23,7 @@ use keystead_api::kms::KeyMetadata;
 use keystead_aws_client::Client;
 use keystead_cluster_client::{Backend, Kms};
 use keystead_review_api::{GetCaller, SupposedPolicies};
-use keystead_state::KEY_USE_VERSION;
+use keystead_state_machine::KEY_USE_VERSION;
 use keystead_terminal::prompt::warn;
 
 use super::key_permissions::choose_actions;

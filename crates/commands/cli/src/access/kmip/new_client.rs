@@ -1,7 +1,7 @@
 //! Creates the role and the key of a new KMIP client, and undoes them if a later step fails.
 
 use anyhow::{Error, Result, ensure};
-use keystead_access::certificate_session::kmip_trust_policy;
+use keystead_auth::certificate_session::kmip_trust_policy;
 use keystead_aws_client::{Client, json_string_field, may_be_done};
 use keystead_cluster_client::Kms;
 use keystead_stored_keys::action::{self, POLICY_NAME};

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use keystead_aws_client::Client;
 use keystead_policy::action;
-use keystead_state::limits::KEY_USE_POLICY_PREFIX;
+use keystead_state_machine::limits::KEY_USE_POLICY_PREFIX;
 use keystead_types::RoleName;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use keystead_config::Config;
 use keystead_health::{Answer, Condition, Finding, ServiceState, Status};
 use keystead_lifecycle::recovery::{RecoveryError, inspect};
 use keystead_raft::{DiskVerdict, ForkCause, OpenError};
-use keystead_state::ClockLeap;
+use keystead_state_machine::ClockLeap;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_recovery::{History, Shortfall, SourceKind, Survey};
-use keystead_state::RecordId;
-use keystead_state::proto::IncarnationCause;
-use keystead_state::salvage::{Loss, Obstacle};
+use keystead_state_machine::RecordId;
+use keystead_state_machine::proto::IncarnationCause;
+use keystead_state_machine::salvage::{Loss, Obstacle};
 use keystead_types::{Incarnation, UnixMillis};
 
 /// Missing keys and revocations are listed in full, and so many of the other changes.

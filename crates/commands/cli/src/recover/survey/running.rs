@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use keystead_backups::archive::RollCall;
 use keystead_config::Config;
 use keystead_recovery::{Inventory, SourceKind};
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::Incarnation;

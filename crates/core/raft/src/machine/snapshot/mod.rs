@@ -21,7 +21,7 @@ use std::io::{self, BufReader, Read, Write};
 
 use keystead_crypto::digest::sha256;
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::ClusterId;
 use prost::Message;
 

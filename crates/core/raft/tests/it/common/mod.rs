@@ -6,9 +6,9 @@ use std::time::Duration;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_raft::traits::{Clock, Store};
 use keystead_raft::{Node, NodeMetadata, NodeOptions, SnapshotStore, StartError, Timings};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, Tick, outcome};
-use keystead_state::{Command, Outcome, View};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{CreateAccount, DomainKeyRecord, Initialise, Tick, outcome};
+use keystead_state_machine::{Command, Outcome, View};
 use keystead_types::{AccountId, ClusterId, Incarnation, NodeId, UnixMillis};
 use tokio::time::Instant;
 
@@ -163,10 +163,10 @@ pub fn replay(cluster: &TestCluster, view: &View) -> View {
     let mut oracle = View::empty();
     if view.is_initialised() {
         // Index 2 follows the membership entry and the first leader's blank entry.
-        keystead_state::apply(&mut oracle, 2, &cluster.init_command()).unwrap();
+        keystead_state_machine::apply(&mut oracle, 2, &cluster.init_command()).unwrap();
     }
     for (index, command) in commands {
-        keystead_state::apply(&mut oracle, index, &command).unwrap();
+        keystead_state_machine::apply(&mut oracle, index, &command).unwrap();
     }
     oracle
 }

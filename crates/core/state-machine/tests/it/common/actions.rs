@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::proto;
-use keystead_state::proto::command::Operation;
-use keystead_state::{Command, View};
+use keystead_state_machine::proto;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{Command, View};
 use keystead_types::{KeySpec, KeyUsage, Origin};
 use proptest::prelude::*;
 

@@ -5,10 +5,10 @@ pub mod iam;
 
 use std::collections::BTreeMap;
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, ROW_TAGS, RowChange, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, Reason};
+use keystead_state_machine::{Command, ROW_TAGS, RowChange, View, apply};
 use keystead_types::{AccountId, AliasName, KeyId, KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
@@ -362,7 +362,7 @@ impl TestNode {
 
     /// Raises the cluster version to that of this program.
     pub fn raise_version(&mut self) {
-        let version = keystead_state::CLUSTER_VERSION;
+        let version = keystead_state_machine::CLUSTER_VERSION;
         let raise = Operation::RaiseVersion(proto::RaiseVersion { version });
         assert_eq!(self.apply_command(&Command { version, ..command(0, raise) }), done());
     }

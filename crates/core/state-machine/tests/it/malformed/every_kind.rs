@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use fastrand::Rng;
-use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, Command, View, proto, required_version};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, proto, required_version};
 use prost::Message;
 
 use super::schema::{KNOWN_ID, KNOWN_NAME, Schema};

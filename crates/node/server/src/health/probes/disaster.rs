@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keystead_crypto::seal::SealKind;
 use keystead_health::{Condition, Finding};
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::UnixMillis;
 
 use crate::health::facts::Facts;

@@ -1,8 +1,8 @@
 //! What expires besides the cluster's own certificates: imported key material, and KMIP clients.
 
-use keystead_access::resource::key_arn;
+use keystead_auth::resource::key_arn;
 use keystead_health::{Condition, Finding, NOTICE_MS, Place, Severity};
-use keystead_state::proto::KmipClientRecord;
+use keystead_state_machine::proto::KmipClientRecord;
 use keystead_types::{UnixMillis, lower_hex};
 
 use crate::expiry::keys_expiring_by;

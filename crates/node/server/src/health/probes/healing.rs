@@ -7,7 +7,7 @@ use keystead_lifecycle::cluster::{read_member_claim, removed_disks};
 use keystead_lifecycle::recovery::damaged_data;
 use keystead_raft::HUNG_DISK_AFTER;
 use keystead_raft::peer::HealingObstacle;
-use keystead_state::proto::RemovedDisk;
+use keystead_state_machine::proto::RemovedDisk;
 use keystead_types::NodeId;
 
 use crate::health::facts::{Facts, privileged};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use keystead_health::{Condition, Finding, NOTICE_MS, Place, Severity};
 use keystead_lifecycle::renewal::is_copy;
 use keystead_net::certificate_facts::KIT_OPERATOR_CA;
-use keystead_state::proto::{OperatorExpiry, OperatorRenewal};
-use keystead_state::{LOCAL_ISSUERS_VERSION, RENEWAL_VERSION};
+use keystead_state_machine::proto::{OperatorExpiry, OperatorRenewal};
+use keystead_state_machine::{LOCAL_ISSUERS_VERSION, RENEWAL_VERSION};
 use keystead_types::UnixMillis;
 
 use crate::health::facts::Facts;

@@ -1,8 +1,8 @@
 //! Advises to repeat the revocations that a salvage has left.
 
 use keystead_health::{Condition, Finding, Place};
-use keystead_state::proto::LeftRevocations;
-use keystead_state::salvage::{note_on_source, repeating_command, spare_options};
+use keystead_state_machine::proto::LeftRevocations;
+use keystead_state_machine::salvage::{note_on_source, repeating_command, spare_options};
 use keystead_types::Incarnation;
 
 use crate::health::facts::{Facts, privileged};

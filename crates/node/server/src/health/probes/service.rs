@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keystead_health::{Condition, Finding, Place, ServiceState};
 use keystead_raft::{DiskSpace, ForkCause, MemberStatus, Verdict};
-use keystead_state::ClockLeap;
+use keystead_state_machine::ClockLeap;
 
 use crate::health::facts::{Facts, privileged};
 use crate::health_state::FailedCheck;

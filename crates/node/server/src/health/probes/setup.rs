@@ -2,7 +2,7 @@
 
 use keystead_health::{Condition, Finding, Place};
 use keystead_lifecycle::renewal::is_copy;
-use keystead_state::proto::{MachineRecord, SetupRecord};
+use keystead_state_machine::proto::{MachineRecord, SetupRecord};
 
 use crate::health::facts::{Facts, runs_in_chart};
 

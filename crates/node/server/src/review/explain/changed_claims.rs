@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_access::resource::key_arn;
 use keystead_admin_api::proto::ChangedClaim;
+use keystead_auth::resource::key_arn;
 use keystead_policy::NamedPrincipal;
 use keystead_review_api::sign_in::CONNECTED_ROLE_TAG;
-use keystead_state::{Policy, Role};
+use keystead_state_machine::{Policy, Role};
 use keystead_types::{AccountId, Issuer};
 
 use super::Explainer;

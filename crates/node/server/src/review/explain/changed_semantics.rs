@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
-use keystead_analysis::Actor;
+use keystead_access_analysis::Actor;
+use keystead_auth::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_policy::{Context, Document, NamedPrincipal};
-use keystead_state::{Key, NamedPolicy, View};
+use keystead_state_machine::{Key, NamedPolicy, View};
 use keystead_types::{KeyArn, Principal, Region};
 
 use super::to_proto;

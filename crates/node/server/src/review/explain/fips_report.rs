@@ -2,7 +2,7 @@
 
 use keystead_admin_api::proto::{FipsReport, UnapprovedUse};
 use keystead_crypto::fips::{self, Service};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{KeySpec, KeyUsage, MessageType, Origin};
 
 use super::Explainer;

@@ -1,5 +1,5 @@
 //! Explains to operators why a request is allowed or denied, and who may use a key. The answers
-//! come from the code in `keystead_access` that also authorises real requests.
+//! come from the code in `keystead_auth` that also authorises real requests.
 
 mod changed_claims;
 mod changed_semantics;
@@ -20,15 +20,15 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_access::authorisation_query::{AuthorisationQuery, PreparedGrant, Requester};
-use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
+use keystead_access_analysis::{Actor, Analysis, Given, World};
 use keystead_admin_api::proto;
-use keystead_analysis::{Actor, Analysis, Given, World};
+use keystead_auth::authorisation_query::{AuthorisationQuery, PreparedGrant, Requester};
+use keystead_auth::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_kms::actions::KeyAction;
 use keystead_kms::tang;
 use keystead_region::accounts::SessionOwner;
 use keystead_region::region::RegionServer;
-use keystead_state::{Key, Role, View};
+use keystead_state_machine::{Key, Role, View};
 use keystead_types::{AccountId, IamArn, KeyState, Principal, RootOrUserArn, SessionArn};
 use simulated_request::SimulatedRequest;
 

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_access::resource::key_arn;
 use keystead_admin_api::proto::OldSessionName;
+use keystead_auth::resource::key_arn;
 use keystead_policy::NamedPrincipal;
-use keystead_state::{Key, Policy, Role, View};
+use keystead_state_machine::{Key, Policy, Role, View};
 use keystead_types::AccountId;
 use serde_json::Value;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use keystead_analysis::{Actor, Analysis, Given};
+use keystead_access_analysis::{Actor, Analysis, Given};
 use keystead_policy::Action;
 use keystead_review_api::{AssumedAccess, Escalation, PrincipalKind};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 
 const MAX_NOTES: usize = 10;
 

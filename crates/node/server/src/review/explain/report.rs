@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use keystead_access::resource::key_arn;
+use keystead_access_analysis::Analysis;
 use keystead_admin_api::proto;
-use keystead_analysis::Analysis;
+use keystead_auth::resource::key_arn;
 use keystead_kms::{published_keys, tang};
 use keystead_region::clock;
-use keystead_state::{AccessKey, Account, Key, User};
+use keystead_state_machine::{AccessKey, Account, Key, User};
 use keystead_types::{AccountId, KeyArn, KeyState, Principal, UnixMillis};
 
 use super::changed_claims::may_predate_claims;

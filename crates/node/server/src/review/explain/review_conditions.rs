@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use keystead_policy::Action;
 use keystead_review_api::action;
-use keystead_state::Policy;
+use keystead_state_machine::Policy;
 
 use super::Explainer;
 

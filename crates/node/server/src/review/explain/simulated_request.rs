@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use keystead_access::conditions::Simulation;
-use keystead_access::resolve::{Resolver, Target};
-use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
+use keystead_access_analysis::Given;
 use keystead_admin_api::proto;
-use keystead_analysis::Given;
 use keystead_api::Error;
+use keystead_auth::conditions::Simulation;
+use keystead_auth::resolve::{Resolver, Target};
+use keystead_auth::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_kms::actions::{KeyAction, key_action};
 use keystead_policy::{Action, condition_key};
 use keystead_region::clock;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use keystead_admin_api::proto;
 use keystead_kms::operations::vault_import::{ADD_ACTION, IMPORT_ACTION};
 use keystead_policy::{Document, NamedPrincipal};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::AccountId;
 
 use super::Explainer;

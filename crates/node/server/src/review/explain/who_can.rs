@@ -1,10 +1,10 @@
 //! Lists the principals of all accounts that may perform an action on a key.
 
-use keystead_access::authorisation_query::Requester;
+use keystead_access_analysis::{Actor, Analysis};
 use keystead_admin_api::proto;
-use keystead_analysis::{Actor, Analysis};
+use keystead_auth::authorisation_query::Requester;
 use keystead_review_api::{Escalation, PrincipalKind, Right};
-use keystead_state::Key;
+use keystead_state_machine::Key;
 use keystead_types::{AccountId, KeyId};
 
 use super::simulated_request::SimulatedRequest;

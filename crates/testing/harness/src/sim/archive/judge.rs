@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use keystead_backups::archive::{ArchiveFolder, ArchiveId, ArchiveReader, ReadOptions};
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::{Incarnation, KeyId, MaterialId};
 use tokio::time::Instant;
 

@@ -13,8 +13,8 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use judge::Judge;
 use keystead_backups::archive::{ArchivePlace, Retention, write_forever};
-use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, View, proto};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{CLUSTER_VERSION, View, proto};
 use keystead_types::KeyId;
 use store::{Outage, Store};
 use tokio::time::{Instant, sleep};
@@ -152,7 +152,7 @@ impl Site {
             self.store.lock().outage = None;
             if outage == Some(Outage::Refuses) {
                 // The nodes have backed off, and learn of the store's return with their next request.
-                sleep(keystead_storage::MAX_OUTAGE_PAUSE).await;
+                sleep(keystead_object_store::MAX_OUTAGE_PAUSE).await;
             }
             self.judge.calm_since.set(self.judge.calm_since.get().or(Some(Instant::now())));
             sleep(Duration::from_secs(2)).await;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use keystead_storage::driver::{self, Download, ListRequest, Page, ReadRequest};
-use keystead_storage::{Driver, ErrorKind, Storage, StorageError};
+use keystead_object_store::driver::{self, Download, ListRequest, Page, ReadRequest};
+use keystead_object_store::{Driver, ErrorKind, Storage, StorageError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 

@@ -11,11 +11,11 @@ use anyhow::Result;
 use async_trait::async_trait;
 use keystead_backups::archive::{ArchivePlace, Retention, SegmentName, write_forever};
 use keystead_lifecycle::backup;
+use keystead_object_store::driver::{Contents, Download, ListRequest, Page, ReadRequest};
+use keystead_object_store::testkit::{MemoryStore, Refusal};
+use keystead_object_store::{Driver, ErrorKind, Storage, StorageError};
 use keystead_raft::traits::Clock;
-use keystead_state::View;
-use keystead_storage::driver::{Contents, Download, ListRequest, Page, ReadRequest};
-use keystead_storage::testkit::{MemoryStore, Refusal};
-use keystead_storage::{Driver, ErrorKind, Storage, StorageError};
+use keystead_state_machine::View;
 use keystead_types::Incarnation;
 use parking_lot::Mutex;
 

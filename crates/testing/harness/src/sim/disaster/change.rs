@@ -3,7 +3,7 @@
 use std::fmt;
 
 use keystead_recovery::Shortfall;
-use keystead_state::{RecordId, View};
+use keystead_state_machine::{RecordId, View};
 use keystead_types::{AccountId, KeyId, KeyState};
 
 use crate::sim::commands::access_key_of;

@@ -14,8 +14,8 @@ use keystead_recovery::{
     History, Inventory, LocalDisk, NodeReport, Place, Plan, ReadSettings, RootKeys, Source,
     SourceKind, Survey,
 };
-use keystead_state::proto::IncarnationCause;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::IncarnationCause;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::ClusterId;
 
 use super::judge::served_view;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_raft::offline::StoredState;
-use keystead_state::View;
+use keystead_state_machine::View;
 use keystead_types::KeyId;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use keystead_raft::traits::Clock;
 use keystead_recovery::Inventory;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ResetTime, Tick};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ResetTime, Tick};
 use tokio::time::sleep;
 
 use super::change::Change;

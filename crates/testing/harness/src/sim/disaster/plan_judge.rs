@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use keystead_recovery::{Action, Plan};
-use keystead_state::View;
+use keystead_state_machine::View;
 
 use super::change::Change;
 

@@ -12,7 +12,7 @@ use fastrand::Rng;
 use futures::future::join_all;
 use keystead_raft::MembershipStatus;
 use keystead_recovery::{Action, Plan, Problem, SourceKind, Survey};
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::Incarnation;
 use tokio::time::timeout;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use fastrand::Rng;
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
-use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, RecordId, Revocation, View, proto};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{CLUSTER_VERSION, RecordId, Revocation, View, proto};
 use keystead_types::{AccountId, KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin};
 use tokio::time::sleep;
 

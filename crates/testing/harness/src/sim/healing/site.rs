@@ -11,9 +11,9 @@ use keystead_raft::{
     AddressHolder, Confirmed, HealingAct, HealingOptions, MemberClaim, MembershipStatus,
     NotConfirmed,
 };
-use keystead_state::CLUSTER_VERSION;
-use keystead_state::proto::RaiseVersion;
-use keystead_state::proto::command::Operation;
+use keystead_state_machine::CLUSTER_VERSION;
+use keystead_state_machine::proto::RaiseVersion;
+use keystead_state_machine::proto::command::Operation;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

@@ -1,8 +1,8 @@
 //! The cases in which healing must do nothing.
 
 use keystead_raft::{Confirmed, HUNG_DISK_AFTER, MemberClaim, NotConfirmed};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{MachineRecord, RecordMachine};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{MachineRecord, RecordMachine};
 use keystead_types::{Incarnation, NodeId};
 use tokio::time::sleep;
 

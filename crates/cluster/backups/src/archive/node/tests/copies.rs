@@ -1,8 +1,8 @@
 //! Copies that are hard to tell from the cluster itself, or from a rollback.
 
 use keystead_lifecycle::backup::proto::{Landmark, LogEntry};
+use keystead_object_store::testkit::MemoryStore;
 use keystead_raft::ForkCause;
-use keystead_storage::testkit::MemoryStore;
 
 use super::site::{DAILY, Site, files, wait};
 use crate::archive::ConflictKind::OtherBranch;

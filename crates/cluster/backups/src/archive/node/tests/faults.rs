@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use keystead_storage::testkit::{Faults, MemoryStore, Refusal};
-use keystead_storage::{ErrorKind, Operation};
+use keystead_object_store::testkit::{Faults, MemoryStore, Refusal};
+use keystead_object_store::{ErrorKind, Operation};
 
 use super::site::{DAILY, Disk, OFTEN, Site, files, wait};
 use crate::archive::Retention;

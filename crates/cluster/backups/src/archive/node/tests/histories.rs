@@ -1,10 +1,10 @@
 //! Rollbacks, copies, successors and drills: who stops, and who alerts.
 
+use keystead_object_store::testkit::MemoryStore;
 use keystead_raft::ForkCause;
-use keystead_state::proto::IncarnationCause::{Drill, Restore};
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{ChooseHistory, SetStrictArchive};
-use keystead_storage::testkit::MemoryStore;
+use keystead_state_machine::proto::IncarnationCause::{Drill, Restore};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{ChooseHistory, SetStrictArchive};
 
 use super::site::{DAILY, OFTEN, Site, files, wait};
 use crate::archive::ConflictKind::{OtherBranch, Successor, Undecided, WentOn};

@@ -3,11 +3,11 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_state::proto::Tick;
-use keystead_state::proto::command::Operation;
-use keystead_storage::ErrorKind;
-use keystead_storage::Operation::{Read, Write};
-use keystead_storage::testkit::{MemoryStore, Refusal};
+use keystead_object_store::ErrorKind;
+use keystead_object_store::Operation::{Read, Write};
+use keystead_object_store::testkit::{MemoryStore, Refusal};
+use keystead_state_machine::proto::Tick;
+use keystead_state_machine::proto::command::Operation;
 use keystead_types::UnixMillis;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

@@ -8,14 +8,14 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_lifecycle::seals::{self, AutomaticSeals, ManualSealOptions, PreparedChanges};
+use keystead_object_store::testkit::MemoryStore;
 use keystead_raft::traits::{Batch, Clock, Column, Order, Store};
 use keystead_raft::{
     ForkCause, MemStore, Member, Node, NodeMetadata, NodeOptions, SnapshotStore, offline,
 };
 use keystead_region::region::RegionServer;
-use keystead_state::proto::command::Operation;
-use keystead_state::{CLUSTER_VERSION, Command, View, apply, proto};
-use keystead_storage::testkit::MemoryStore;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{CLUSTER_VERSION, Command, View, apply, proto};
 use keystead_types::{NodeId, UnixMillis};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -74,7 +74,7 @@ fn format_rows(view: &View, keyring: &Arc<Keyring>, term: u64) -> Arc<MemStore> 
 fn apply_offline(view: &mut View, operation: Operation) {
     let command = Command {
         authorised_at: u64::MAX,
-        version: keystead_state::required_version(&operation),
+        version: keystead_state_machine::required_version(&operation),
         operation: Some(operation),
         ..Command::default()
     };

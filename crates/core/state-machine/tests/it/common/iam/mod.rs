@@ -6,9 +6,9 @@ mod random;
 
 use std::collections::BTreeMap;
 
-use keystead_state::Command;
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, EntityKind, EntityRef};
+use keystead_state_machine::Command;
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, EntityKind, EntityRef};
 use proptest::prelude::*;
 
 use super::*;

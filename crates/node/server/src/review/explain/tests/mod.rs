@@ -10,8 +10,8 @@ use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_policy::{
     Caller, Context, Grant, NamedDocument, Policies, Query, RulesVersion, Verdict, decide,
 };
-use keystead_state::proto::command::Operation;
-use keystead_state::{NamedPolicy, User, proto as state};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::{NamedPolicy, User, proto as state};
 use keystead_types::Principal;
 use random_state::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, EntityKind, EntityRef};
-use keystead_state::{Command, View, apply};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, EntityKind, EntityRef};
+use keystead_state_machine::{Command, View, apply};
 use keystead_types::{AccountId, GrantOperation, KeyId, KeySpec, KeyUsage, Origin, Principal};
 
 pub(super) const REGION: &str = "us-east-1";

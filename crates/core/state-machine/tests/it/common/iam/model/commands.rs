@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{self, EntityKind, EntityRef, Reason};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{self, EntityKind, EntityRef, Reason};
 
 use super::super::version_created;
 use super::*;

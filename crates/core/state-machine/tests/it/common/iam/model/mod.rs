@@ -6,9 +6,9 @@ mod roles;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::outcome::Result as OutcomeResult;
-use keystead_state::proto::{EntityKind, EntityRef, Reason};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::outcome::Result as OutcomeResult;
+use keystead_state_machine::proto::{EntityKind, EntityRef, Reason};
 
 use super::super::{ACCESS_KEYS, ACCOUNTS, START_MS, done, rejected, stale};
 use super::{Author, role_id, user_id};

@@ -1,7 +1,7 @@
 //! Applies role and session commands to the model.
 
-use keystead_state::proto::command::Operation;
-use keystead_state::proto::{self, EntityKind, Reason};
+use keystead_state_machine::proto::command::Operation;
+use keystead_state_machine::proto::{self, EntityKind, Reason};
 
 use super::super::trust_policy_for;
 use super::*;
