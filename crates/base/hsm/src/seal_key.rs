@@ -178,7 +178,7 @@ impl Module {
 }
 
 fn read_pin(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-    let bytes = Zeroizing::new(keystead_text_file::read_bytes(path)?);
+    let bytes = Zeroizing::new(keystead_files::text::read_bytes(path)?);
     let pin = bytes.trim_ascii();
     if pin.is_empty() {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "there is no PIN in it"));

@@ -124,7 +124,7 @@ fn is_leaf(certificate: &X509Certificate<'_>) -> bool {
 /// Names what an operator may expect to end the trust in a file of CAs, although TLS does not check it.
 pub fn ca_file_warnings(file: &Path) -> Vec<String> {
     // Loading the CAs reports a file that cannot be read.
-    let text = crate::pem::normalise(&keystead_text_file::read_bytes(file).unwrap_or_default());
+    let text = crate::pem::normalise(&keystead_files::text::read_bytes(file).unwrap_or_default());
     let file = file.display();
     let mut warnings = Vec::new();
     if CertificateRevocationListDer::from_pem_slice(&text).is_ok() {

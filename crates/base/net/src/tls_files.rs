@@ -13,7 +13,7 @@ use crate::tls_error::TlsError;
 
 /// Returns the text of a PEM file, in the form that the parser accepts.
 pub(crate) fn read_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
-    let bytes = keystead_text_file::read_bytes(path).map_err(|cause| TlsError::Read {
+    let bytes = keystead_files::text::read_bytes(path).map_err(|cause| TlsError::Read {
         path: path.to_owned(),
         cause: explain_denial(path, cause),
     })?;

@@ -111,7 +111,7 @@ impl HttpClient for CollectorClient {
 }
 
 fn read_headers(path: &Path) -> Result<HeaderMap, CollectorError> {
-    let text = keystead_text_file::read(path).map_err(CollectorError::HeadersFile)?;
+    let text = keystead_files::text::read(path).map_err(CollectorError::HeadersFile)?;
     let lines = (1..).zip(text.lines().map(str::trim));
     lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))

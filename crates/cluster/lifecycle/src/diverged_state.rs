@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use keystead_atomic_file::Draft;
 use keystead_crypto::keyring::Keyring;
+use keystead_files::atomic::Draft;
 use keystead_raft::traits::DivergedStateStore;
 use keystead_state_machine::View;
 use parking_lot::Mutex;

@@ -86,5 +86,5 @@ fn read(data_dir: &Path) -> io::Result<String> {
 }
 
 fn write(data_dir: &Path, lines: &str) -> io::Result<()> {
-    keystead_atomic_file::replace(&data_dir.join(FILE_NAME), lines.as_bytes())
+    keystead_files::atomic::replace(&data_dir.join(FILE_NAME), lines.as_bytes())
 }

@@ -30,7 +30,7 @@ impl FileJwksStore<'_> {
             self.keyring.encrypt_value(Purpose::StateValue, &associated_data(issuer), document);
         let sealed = sealed.map_err(io::Error::other)?;
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        keystead_atomic_file::replace(&path, &sealed)
+        keystead_files::atomic::replace(&path, &sealed)
     }
 }
 

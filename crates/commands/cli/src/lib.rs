@@ -56,7 +56,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         process::harden_process();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
-    keystead_redact::register_secret_arguments();
+    keystead_files::redact::register_secret_arguments();
     build_info::set_commit(commit);
     keystead_aws_client::show_warnings_with(logging::show_warning);
     let (command, alias_tip) = parse_arguments(commit);
@@ -125,7 +125,7 @@ fn exit_with_clap_error(error: &clap::Error, advice: &str, words: &[OsString]) -
     // clap quotes arguments as they are, and `said` lacks their escape sequences.
     let arguments = String::from_iter(words.iter().map(|word| word.display().to_string()));
     let is_plain = output::escape_controls(&arguments) == arguments;
-    let _ = match is_plain && keystead_redact::redact_text(&said) == said {
+    let _ = match is_plain && keystead_files::redact::redact_text(&said) == said {
         true => error.print(),
         false => output::write_to_stderr(&said),
     };

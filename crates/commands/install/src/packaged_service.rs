@@ -145,7 +145,7 @@ pub fn variables_for(config: &Path) -> Result<Variables> {
 }
 
 fn read_variables() -> Result<Variables> {
-    match keystead_text_file::read(VARIABLES_FILE).map(Zeroizing::new) {
+    match keystead_files::text::read(VARIABLES_FILE).map(Zeroizing::new) {
         Ok(text) => Ok(text.lines().filter_map(parse_line).collect()),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
             Ok(Variables::new())

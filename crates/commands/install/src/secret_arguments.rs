@@ -98,7 +98,7 @@ impl SecretArguments {
 }
 
 fn read_file(path: &Path) -> Result<Zeroizing<String>> {
-    let text = keystead_text_file::read(path);
+    let text = keystead_files::text::read(path);
     let text = Zeroizing::new(text.with_context(|| format!("read {}", path.display()))?);
     Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()))
 }

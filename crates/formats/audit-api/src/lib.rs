@@ -1,7 +1,8 @@
 //! The messages with which clients search, follow and verify the audit trail of a cluster. The crate
-//! `cloudtrail` answers them.
+//! `cloudtrail` answers them, and [`client`] sends them.
 #![forbid(unsafe_code)]
 
+pub mod client;
 mod filter;
 mod messages;
 mod person;

@@ -59,7 +59,7 @@ pub(crate) fn move_forgeries(
         return Ok(false);
     }
     let (moved, kept): (Vec<_>, Vec<_>) = lines.into_iter().partition(|line| forged.contains(line));
-    keystead_atomic_file::replace(&new_path(store_dir, log, &path)?, &moved.concat())?;
+    keystead_files::atomic::replace(&new_path(store_dir, log, &path)?, &moved.concat())?;
     files::replace(&path, |new| {
         io::copy(&mut File::open(&path)?.take(journal.bytes()), new)?;
         new.write_all(&kept.concat())

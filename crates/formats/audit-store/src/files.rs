@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
-use keystead_atomic_file::Draft;
+use keystead_files::atomic::Draft;
 use rustix::io::Errno;
 
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {

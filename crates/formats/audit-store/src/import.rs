@@ -61,7 +61,7 @@ impl Plan {
     }
 
     fn save(&self, store_dir: &Path) -> io::Result<()> {
-        keystead_atomic_file::replace(&store_dir.join(PLAN_FILE), &serde_json::to_vec(self)?)
+        keystead_files::atomic::replace(&store_dir.join(PLAN_FILE), &serde_json::to_vec(self)?)
     }
 
     /// The log stores the offset in the file as its last change.

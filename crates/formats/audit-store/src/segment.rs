@@ -274,9 +274,9 @@ impl Segment {
         // A damaged journal stays as it is, for `verify` to report.
         let journal = Journal::read(&self.files.journal()).ok();
         if let Some(journal) = &journal {
-            keystead_atomic_file::replace(&self.files.journal(), &journal.to_packed_file()?)?;
+            keystead_files::atomic::replace(&self.files.journal(), &journal.to_packed_file()?)?;
         }
-        keystead_atomic_file::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
+        keystead_files::atomic::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
         self.contents().plain = None;
         files::remove(&self.files.plain())?;
         self.measure();
@@ -294,7 +294,7 @@ impl Segment {
             index.add(&lines?, frame);
         }
         let journal = Journal::read(&self.files.journal()).ok();
-        keystead_atomic_file::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
+        keystead_files::atomic::replace(&self.files.index(), &index.finish(journal.as_ref())?)?;
         self.contents().span = Index::open(&self.files.index())?.summary.span;
         Ok(())
     }

@@ -66,7 +66,7 @@ impl IssuerConfig {
     /// Checks that the key file is usable, if the keys come from a file.
     pub fn check_key_file(&self) -> Result<(), IssuerConfigError> {
         let KeySource::File(path) = &self.key_source else { return Ok(()) };
-        let read = keystead_text_file::read_bytes(path).map_err(|error| error.to_string());
+        let read = keystead_files::text::read_bytes(path).map_err(|error| error.to_string());
         let keys = read.and_then(|text| {
             KeySet::parse(&text).ok_or_else(|| INVALID_KEY_SET_MESSAGE.to_owned())
         });
@@ -114,7 +114,7 @@ impl FetchConfig {
     async fn read_token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token_file else { return Ok(None) };
         let file = path.clone();
-        let token = keystead_background::spawn_blocking(move || keystead_text_file::read(file));
+        let token = keystead_background::spawn_blocking(move || keystead_files::text::read(file));
         let token = token.await.map_err(|error| error.to_string())?.map(Zeroizing::new);
         let token = token.map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Some(Zeroizing::new(token.trim().to_owned())))
@@ -442,7 +442,7 @@ impl Issuers {
             return Err(format!("{} is too large", path.display()));
         }
         let document =
-            tokio::fs::read(path).await.and_then(keystead_text_file::decode).map_err(failed)?;
+            tokio::fs::read(path).await.and_then(keystead_files::text::decode).map_err(failed)?;
         Ok(Some((document.into(), stamp)))
     }
 }

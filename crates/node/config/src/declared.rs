@@ -15,7 +15,7 @@ use crate::read::parse_duration;
 /// Reads the file at `path` and the policy files that it names, relative to its own directory.
 pub fn read(path: &Path) -> Result<DeclaredState> {
     let failed = || format!("read what {} declares", path.display());
-    let text = keystead_text_file::read(path).with_context(failed)?;
+    let text = keystead_files::text::read(path).with_context(failed)?;
     let file: File = toml::from_str(&text).with_context(failed)?;
     let folder = path.parent().unwrap_or(Path::new(""));
     let accounts = file.accounts.into_iter().map(|account| account.into_declared(folder));
@@ -232,7 +232,7 @@ fn read_document(
         (Some(text), None) => Ok(text),
         (None, Some(file)) => {
             let path = folder.join(file);
-            keystead_text_file::read(&path).with_context(|| format!("read {}", path.display()))
+            keystead_files::text::read(&path).with_context(|| format!("read {}", path.display()))
         }
         (None, None) => bail!("{key} is missing: set {key} or {key}_file"),
         (Some(_), Some(_)) => bail!("set either {key} or {key}_file, not both"),

@@ -48,7 +48,7 @@ impl ExternalConfig {
         let own = |keys: &[Setting]| -> Vec<Setting> {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
         };
-        let text = path.map(keystead_text_file::read).transpose()?.unwrap_or_default();
+        let text = path.map(keystead_files::text::read).transpose()?.unwrap_or_default();
         Self::read(&SettingsReader::new(
             &text,
             &own(SETTINGS),
@@ -130,7 +130,7 @@ fn parse_hsm(entry: &TableArrayEntry<'_>) -> Result<Hsm> {
         "hsm.cluster_id = {cluster_id:?} must be cluster- and 11 to 16 letters or digits from 2 to 7"
     );
     let trust_anchor = entry.path("trust_anchor_file")?.map(|path| {
-        keystead_text_file::read(&path)
+        keystead_files::text::read(&path)
             .with_context(|| format!("read hsm.trust_anchor_file {}", path.display()))
     });
     let user = entry.text("user")?;

@@ -172,7 +172,7 @@ impl Config {
     /// Reads a file, applies the environment variables and validates the result.
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
-        let text = keystead_text_file::read(path).with_context(read)?;
+        let text = keystead_files::text::read(path).with_context(read)?;
         Self::parse(&text, env_var).with_context(read)
     }
 

@@ -140,12 +140,12 @@ fn check_pasted_secrets(setting: &str, value: &Value) -> Result<()> {
         Value::Array(items) => {
             items.iter().try_for_each(|item| check_pasted_secrets(setting, item))
         }
-        Value::String(text) if keystead_redact::has_pem(text) => {
+        Value::String(text) if keystead_files::redact::has_pem(text) => {
             bail!("{setting} contains PEM text: save that to a file, and set the name of the file")
         }
         Value::String(text) => {
             if looks_secret(setting, text) {
-                keystead_redact::register_secret(text);
+                keystead_files::redact::register_secret(text);
             }
             Ok(())
         }
@@ -162,7 +162,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
             || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
             || is_plausible_path(text)
     };
-    keystead_redact::looks_like_key(text)
+    keystead_files::redact::looks_like_key(text)
         || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
         || (SECRET_FILE_SETTINGS.contains(&setting)
             && text.len() >= MIN_PASTED_SECRET_LEN
@@ -171,7 +171,8 @@ fn looks_secret(setting: &str, text: &str) -> bool {
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
 pub fn is_plausible_path(text: &str) -> bool {
-    expand_home(text).is_ok_and(|path| keystead_redact::exists_or_has_existing_ancestor(&path))
+    expand_home(text)
+        .is_ok_and(|path| keystead_files::redact::exists_or_has_existing_ancestor(&path))
 }
 
 /// Converts a string to a path, and expands `~/` to the home directory.

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use keystead_redact::REDACTED;
+use keystead_files::redact::REDACTED;
 use toml::{Table, Value};
 
 use super::read::{
@@ -26,7 +26,7 @@ pub struct RedactedConfig {
 impl RedactedConfig {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
-        let text = keystead_text_file::read(path).with_context(read)?;
+        let text = keystead_files::text::read(path).with_context(read)?;
         let (mut settings, mut secrets) = (parse_toml(&text).with_context(read)?, Vec::new());
         apply_env_overrides(&mut settings, SETTINGS, env_var);
         settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut secrets));
@@ -39,9 +39,9 @@ impl RedactedConfig {
 
     /// Removes PEM blocks and the values of the redacted settings from a text, such as an error.
     pub fn scrub(&self, text: &str) -> String {
-        self.secrets
-            .iter()
-            .fold(keystead_redact::redact_text(text), |text, value| text.replace(value, REDACTED))
+        self.secrets.iter().fold(keystead_files::redact::redact_text(text), |text, value| {
+            text.replace(value, REDACTED)
+        })
     }
 }
 
@@ -71,7 +71,7 @@ fn may_be_secret(setting: &str, value: &str) -> bool {
     // A URL may have a password before `@` or a token after `?`.
     !is_known
         || value.contains(['@', '?'])
-        || keystead_redact::has_pem(value)
-        || keystead_redact::looks_like_key(value)
+        || keystead_files::redact::has_pem(value)
+        || keystead_files::redact::looks_like_key(value)
         || (SECRET_FILE_SETTINGS.contains(&setting) && !is_plausible_path(value))
 }

@@ -63,7 +63,7 @@ fn default_limit(dir: &Path, free_bytes: u64) -> u64 {
         (free_bytes / 2).max(earlier.unwrap_or(0)).clamp(DEFAULT_LIMITS.start, DEFAULT_LIMITS.end);
     if earlier != Some(limit) {
         // If this fails, the next start computes the limit again.
-        let _ = keystead_atomic_file::replace(&path, format!("{limit}\n").as_bytes());
+        let _ = keystead_files::atomic::replace(&path, format!("{limit}\n").as_bytes());
     }
     limit
 }

@@ -83,7 +83,7 @@ impl Periodic for SeedSaver {
         {
             let path = self.path.clone();
             let text = format!("{}{addresses}", self.heading);
-            let write = move || keystead_atomic_file::replace(&path, text.as_bytes());
+            let write = move || keystead_files::atomic::replace(&path, text.as_bytes());
             match spawn_blocking(write).await {
                 Ok(Ok(())) => self.written = Some(addresses),
                 failure => tracing::debug!(?failure, "the seeds were not saved"),

@@ -70,7 +70,7 @@ pub fn ensure_join_secret(config: &Config) -> Result<()> {
 /// Reads a join secret or a join token from a file.
 pub fn read_join_credential(path: &Path) -> Result<JoinCredential> {
     let read = || format!("read the join secret {}", path.display());
-    let bytes = keystead_text_file::read_raw(path).with_context(read)?;
+    let bytes = keystead_files::text::read_raw(path).with_context(read)?;
     JoinCredential::parse(&bytes).with_context(read)
 }
 

@@ -57,7 +57,7 @@ impl KmipExpiries {
         if current == saved {
             return Ok(());
         }
-        keystead_atomic_file::replace(&path, &serde_json::to_vec(&current)?)
+        keystead_files::atomic::replace(&path, &serde_json::to_vec(&current)?)
     }
 
     fn dates(&self) -> MutexGuard<'_, Dates> {

@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use http::Uri;
 use http::uri::Authority;
-use keystead_atomic_file::Draft;
+use keystead_files::atomic::Draft;
 use zeroize::Zeroizing;
 
 use crate::profile_folder::{self, CONFIG_FILE};
@@ -71,11 +71,11 @@ fn is_host(text: &str) -> bool {
 pub fn read(folder: &Path) -> Result<Vec<Machine>> {
     let path = folder.join(FILE);
     let failed = || format!("read {}", path.display());
-    let machines = match keystead_text_file::read(&path) {
+    let machines = match keystead_files::text::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         text => parse(&text.with_context(failed)?).with_context(failed)?,
     };
-    let is_pointed_elsewhere = keystead_text_file::read(folder.join(ADDRESS_FILE))
+    let is_pointed_elsewhere = keystead_files::text::read(folder.join(ADDRESS_FILE))
         .is_ok_and(|own| machines.iter().all(|it| it.operator_address() != own.trim()));
     Ok(if is_pointed_elsewhere { Vec::new() } else { machines })
 }

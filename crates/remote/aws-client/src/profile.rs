@@ -5,7 +5,7 @@ use std::fs::{self};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_atomic_file::Draft;
+use keystead_files::atomic::Draft;
 use serde_json::Value;
 use zeroize::Zeroizing;
 

@@ -46,7 +46,7 @@ impl SharedFiles {
     /// Adds the profile in a folder, with the folder's path as its name.
     fn with_folder(mut self, folder: &str) -> Result<Self> {
         let path = Path::new(folder).join(profile_folder::CONFIG_FILE);
-        let text = keystead_text_file::read(&path).map(Zeroizing::new);
+        let text = keystead_files::text::read(&path).map(Zeroizing::new);
         let text = text.with_context(|| format!("read the profile {}", path.display()))?;
         let wanted = profile_folder::SECTION;
         let found =
@@ -175,7 +175,7 @@ pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf> {
 pub(crate) fn read_if_present(path: Result<PathBuf>) -> Result<Zeroizing<String>> {
     match path {
         Ok(path) if path.exists() => {
-            let bytes = keystead_text_file::read_bytes(&path).map(Zeroizing::new);
+            let bytes = keystead_files::text::read_bytes(&path).map(Zeroizing::new);
             let bytes = bytes.with_context(|| format!("read {}", path.display()))?;
             Ok(String::from_utf8_lossy(&bytes).into_owned().into())
         }
@@ -185,7 +185,7 @@ pub(crate) fn read_if_present(path: Result<PathBuf>) -> Result<Zeroizing<String>
 }
 
 pub(crate) fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
-    match keystead_text_file::read(path) {
+    match keystead_files::text::read(path) {
         Ok(file) => Ok(Zeroizing::new(file)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Zeroizing::default()),
         Err(error) => Err(error).with_context(|| format!("read {}", path.display())),

@@ -34,7 +34,7 @@ pub struct RoleToAssume {
 
 impl RoleToAssume {
     pub async fn assume_with_token_file(&self, path: &Path) -> Result<Value> {
-        let token = keystead_text_file::read(path).map(Zeroizing::new);
+        let token = keystead_files::text::read(path).map(Zeroizing::new);
         let token = token.with_context(|| match path.to_string_lossy() {
             name if name.starts_with("eyJ") => {
                 "read the token file, whose name is a token (redacted)".to_owned()

@@ -274,7 +274,7 @@ pub fn read_cas(source: &str, path: &Path) -> Result<RootCertStore> {
 pub fn read_certificates(source: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let failed = || format!("read {source} {}", path.display());
     let mut certificates = Vec::new();
-    let text = pem::normalise(&keystead_text_file::read_bytes(path).with_context(failed)?);
+    let text = pem::normalise(&keystead_files::text::read_bytes(path).with_context(failed)?);
     for certificate in CertificateDer::pem_slice_iter(&text) {
         let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
         certificates.push(certificate.with_context(failed)?);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use keystead_audit_client::csv;
+use keystead_audit_api::client::csv;
 use keystead_audit_store::escape_invisible;
 use keystead_review_api::{InventoryKey, ListInventory, Outsider};
 use keystead_types::UnixMillis;

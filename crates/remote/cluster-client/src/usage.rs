@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use keystead_audit_api::client::{Coverage, KeyUsage, UsageQuery, key_usage, next_page};
 use keystead_audit_api::{self as api, Filter, Search};
-use keystead_audit_client::{Coverage, KeyUsage, UsageQuery, key_usage, next_page};
 use keystead_audit_store::{Caller, Count, DAY_SECONDS};
 use keystead_aws_client::now;
 use keystead_review_api::{KeyVersion, PrincipalKind};

@@ -51,7 +51,7 @@ fn variable(suffix: &str) -> Option<(String, Zeroizing<String>)> {
 fn token() -> Result<Zeroizing<String>> {
     let of_login = || {
         let path = std::env::home_dir()?.join(".vault-token");
-        keystead_text_file::read(&path).ok().map(Zeroizing::new)
+        keystead_files::text::read(&path).ok().map(Zeroizing::new)
     };
     let token = variable("TOKEN").map(|(_, token)| token).or_else(of_login);
     token.context("there is no token for the old service; set VAULT_TOKEN")

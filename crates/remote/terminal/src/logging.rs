@@ -35,7 +35,7 @@ impl Write for LogWriter {
     fn write(&mut self, message: &[u8]) -> io::Result<usize> {
         // A library owns the thread that calls this. A panic must cost one line, and not the whole log.
         let line = catch_unwind(|| {
-            let redacted = keystead_redact::redact_text(&String::from_utf8_lossy(message));
+            let redacted = keystead_files::redact::redact_text(&String::from_utf8_lossy(message));
             escape_log(&redacted, self.has_colours)
         });
         io::stderr().write_all(line.unwrap_or_default().as_bytes())?;

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
-use keystead_audit_client::csv;
+use keystead_audit_api::client::csv;
 use keystead_audit_store::escape_invisible;
-use keystead_redact::redact_text;
+use keystead_files::redact::redact_text;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! A successful call, as its audit record describes it.
 
 use anyhow::{Context, Result};
-use keystead_audit_client::made_credential;
+use keystead_audit_api::client::made_credential;
 use keystead_audit_store::ChangeId;
 use keystead_types::{PARTITION, UnixMillis};
 use serde_json::Value;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use keystead_audit_api::client::{SearchEnd, Transport, search};
 use keystead_audit_api::{Filter, Search};
-use keystead_audit_client::{SearchEnd, Transport, search};
 
 use crate::decisions;
 use crate::effects::credentials::revoked_person;

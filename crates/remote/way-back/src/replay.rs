@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use keystead_audit_api::Search;
-use keystead_audit_client::{Trace, Transport};
+use keystead_audit_api::client::{Trace, Transport};
 
 use crate::admission;
 use crate::decisions::{self, Decision};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_atomic_file::Draft;
 use keystead_background::{every, spawn_blocking};
+use keystead_files::atomic::Draft;
 use keystead_lifecycle::backup;
 use keystead_object_store::remove_if_exists;
 use keystead_region::clock;
@@ -234,7 +234,7 @@ fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<(
     // After a power cut, a backup with no samples would count as verified, and one with empty samples
     // would pass its test without the use of a key.
     file.sync_all()?;
-    keystead_atomic_file::sync_folder_of(path)?;
+    keystead_files::atomic::sync_folder_of(path)?;
     let mut draft = Draft::named(path, path.with_extension(PARTIAL_EXTENSION))?;
     backup::write(view, region.node().status().term, region.keyring(), draft.file())?;
     draft.place()

@@ -88,7 +88,7 @@ impl FormerIds {
         let Some(path) = &self.path else { return Ok(()) };
         let lines: Vec<String> =
             self.ends.iter().map(|(id, end)| format!("{id} {}\n", end.word())).collect();
-        keystead_atomic_file::replace(path, lines.concat().as_bytes())
+        keystead_files::atomic::replace(path, lines.concat().as_bytes())
     }
 }
 

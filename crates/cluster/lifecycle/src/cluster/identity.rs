@@ -98,7 +98,7 @@ impl NodeKey {
         ];
         for (name, text) in files {
             let path = folder.join(name);
-            keystead_atomic_file::replace(&path, text.as_bytes()).map_err(failed(path))?;
+            keystead_files::atomic::replace(&path, text.as_bytes()).map_err(failed(path))?;
         }
         tracing::info!(node = %self.node, folder = %folder.display(), "a certificate is in place");
         Ok(())

@@ -37,7 +37,7 @@ pub const LOCAL_ISSUER_MARK: &str = "This issuer stays on its machine.\n";
 pub fn hand_over(data_dir: &Path, issuer: &str, certificate: &str) -> io::Result<()> {
     let text = Zeroizing::new([issuer, certificate].join("\n"));
     fs::create_dir_all(data_dir)?;
-    keystead_atomic_file::replace(&data_dir.join(HANDOVER_FILE), text.as_bytes())?;
+    keystead_files::atomic::replace(&data_dir.join(HANDOVER_FILE), text.as_bytes())?;
     fs::File::open(data_dir)?.sync_all()
 }
 

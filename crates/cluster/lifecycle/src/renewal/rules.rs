@@ -59,7 +59,7 @@ pub fn operation(change: Change) -> Operation {
 /// On a slow disk, the sync would hold up a thread that heartbeats need.
 pub(super) async fn save(path: PathBuf, contents: Vec<u8>) -> Result<(), RenewalError> {
     let target = path.clone();
-    let written = spawn_blocking(move || keystead_atomic_file::replace(&target, &contents)).await;
+    let written = spawn_blocking(move || keystead_files::atomic::replace(&target, &contents)).await;
     let written = written.unwrap_or_else(|error| Err(error.into()));
     written.map_err(|cause| RenewalError::Io { path, cause })
 }

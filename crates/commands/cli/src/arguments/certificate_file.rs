@@ -9,11 +9,11 @@ use rustls::pki_types::pem::PemObject;
 
 /// Returns the client's own certificate from a file that may also have its issuers and its key.
 pub fn read_of_client(path: &Path) -> Result<Vec<u8>> {
-    let bytes = keystead_text_file::read_raw(path)?;
+    let bytes = keystead_files::text::read_raw(path)?;
     let mut found = match describe(&bytes) {
         Some(_) => vec![bytes],
         None => {
-            let text = keystead_net::pem::normalise(&keystead_text_file::decode(bytes)?);
+            let text = keystead_net::pem::normalise(&keystead_files::text::decode(bytes)?);
             CertificateDer::pem_slice_iter(&text)
                 .map_while(Result::ok)
                 .map(|der| der.to_vec())

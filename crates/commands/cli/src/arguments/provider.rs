@@ -61,7 +61,7 @@ pub fn trust_of_issuer(
 impl Registration {
     pub fn application(&self) -> Result<Application> {
         let read_secret = |path: &PathBuf| {
-            let secret = keystead_text_file::read(path).map(Zeroizing::new);
+            let secret = keystead_files::text::read(path).map(Zeroizing::new);
             let secret = secret.with_context(|| format!("read {}", path.display()));
             secret.map(|secret| Zeroizing::new(secret.trim().to_owned()))
         };

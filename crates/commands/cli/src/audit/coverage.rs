@@ -1,7 +1,7 @@
 //! Tells what an answer may lack.
 
 use anyhow::{Result, ensure};
-use keystead_audit_client::Coverage;
+use keystead_audit_api::client::Coverage;
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::prompt::eprint_line;
 

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_api::Filter;
-use keystead_audit_client::{Start, Trace, notes_on_spared, trace};
+use keystead_audit_api::client::{Start, Trace, notes_on_spared, trace};
 use keystead_terminal::output::{OutputFormat, escape_controls, print_line, print_section};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::CredentialId;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
+use keystead_audit_api::client::{Verified, ask, coverage_since, verify_member};
 use keystead_audit_api::{Request, Status};
-use keystead_audit_client::{Verified, ask, coverage_since, verify_member};
 use keystead_audit_store::{Adopted, Checkpoint, Finding, FindingKind, Proof, Verifier};
 use keystead_terminal::output::{self, OutputFormat, print_escaped};
 use keystead_terminal::prompt::eprint_line;
@@ -252,7 +252,7 @@ fn note_adoption(proof: &Proof) {
 /// Reads a text file as editors and mail programs may have saved it.
 fn read_text(path: &Path) -> Result<String> {
     let text =
-        keystead_text_file::read(path).with_context(|| format!("read {}", path.display()))?;
+        keystead_files::text::read(path).with_context(|| format!("read {}", path.display()))?;
     Ok(text.trim_start().replace("\r\n", "\n"))
 }
 

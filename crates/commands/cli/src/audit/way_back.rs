@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::{ListRegionPeersRequest, ReviewRequest};
-use keystead_audit_client::Start;
+use keystead_audit_api::client::Start;
 use keystead_aws_client::Client;
 use keystead_cluster_client::{Backend, IamLists};
 use keystead_install::prepared::operator_profile;

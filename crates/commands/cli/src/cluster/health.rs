@@ -43,7 +43,7 @@ pub struct HealthArguments {
 pub async fn run(arguments: HealthArguments) -> Result<ExitCode> {
     // A monitor reads only standard output, so a failure is an answer too.
     let answer = arguments.ask().await.unwrap_or_else(|error| {
-        let reason = keystead_redact::redact_text(&format!("{error:#}"));
+        let reason = keystead_files::redact::redact_text(&format!("{error:#}"));
         let mut answer = Answer::missing("the cluster", format!("{reason}. {WITHOUT_ANSWER}"));
         if arguments.must_answer && is_silence(&error) {
             let next = format!("{WITHOUT_ANSWER}.");

@@ -269,7 +269,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
     if let Some(path) = &arguments.admission {
-        let text = keystead_text_file::read(path)
+        let text = keystead_files::text::read(path)
             .with_context(|| format!("read the admission {}", path.display()))?;
         let admission = parse_admission(&text).with_context(|| {
             format!("{} is not the output of `keystead cluster issue-node-cert`", path.display())

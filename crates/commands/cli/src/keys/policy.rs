@@ -145,7 +145,7 @@ fn describe(row: &Row, json: bool) -> Value {
 /// Also takes the JSON that `get-policy` and `aws kms get-key-policy` print around a policy.
 pub(super) fn read(file: &Path) -> Result<String> {
     let policy = named(Some(file))
-        .map_or_else(|| keystead_text_file::read_from(stdin()), keystead_text_file::read);
+        .map_or_else(|| keystead_files::text::read_from(stdin()), keystead_files::text::read);
     let policy = policy.with_context(|| format!("read {}", file.display()))?;
     let printed =
         serde_json::from_str::<Value>(&policy).ok().filter(|it| it["Statement"].is_null());

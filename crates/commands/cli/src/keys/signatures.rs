@@ -194,7 +194,7 @@ fn read_signature(path: &Path) -> Result<Vec<u8>> {
     File::open(path)?.take(MAX_SIGNATURE_FILE_BYTES).read_to_end(&mut bytes)?;
     ensure!(!bytes.is_empty(), "it is empty");
     ensure!((bytes.len() as u64) < MAX_SIGNATURE_FILE_BYTES, "it is longer than any signature");
-    let text = keystead_text_file::read_from(bytes.as_slice()).ok();
+    let text = keystead_files::text::read_from(bytes.as_slice()).ok();
     let decoded =
         text.and_then(|text| STANDARD.decode(String::from_iter(text.split_whitespace())).ok());
     Ok(decoded.unwrap_or(bytes))

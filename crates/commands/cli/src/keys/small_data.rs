@@ -58,7 +58,7 @@ pub(super) async fn decrypt(
         !keystead_esdk::is_message(&given),
         "this is a file of `keystead encrypt`; use `keystead decrypt`"
     );
-    let ciphertext = match keystead_text_file::read_from(given.as_slice()) {
+    let ciphertext = match keystead_files::text::read_from(given.as_slice()) {
         Ok(text) => String::from_iter(text.split_whitespace()),
         // The raw bytes, which `aws kms decrypt` takes from a file.
         Err(_) if ParsedBlob::parse(&given).is_ok() => STANDARD.encode(&given),

@@ -9,8 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_atomic_file::Draft;
 use keystead_config::shared;
+use keystead_files::atomic::Draft;
 use keystead_types::UnixMillis;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;

@@ -3,8 +3,8 @@
 use std::path::{Path, absolute};
 
 use anyhow::{Context, Result};
-use keystead_atomic_file::Draft;
 use keystead_config::{Config, shared};
+use keystead_files::atomic::Draft;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_lifecycle::recovery::StoppedNode;
 use keystead_raft::{NodeMetadata, RocksStore};

@@ -348,7 +348,7 @@ impl Kit {
         if let Some(path) = &arguments.join_secret {
             let is_token = read_join_credential(path)?.secret.is_token();
             ensure!(!is_token, "{} is a join token, which works only once", path.display());
-            let text = String::from_utf8(keystead_text_file::read_raw(path)?);
+            let text = String::from_utf8(keystead_files::text::read_raw(path)?);
             self.member.join_secret = Secret(text.context("the join secret must be text")?);
         }
         Ok(())

@@ -38,7 +38,7 @@ impl OwnCertificates {
             );
             let loaded = tls::load_certified_key(&certificate, &key, &tls::provider())?;
             // A key from a PFX file can have its name in another encoding before the PEM section.
-            let key = keystead_text_file::read_bytes(&key).map(Zeroizing::new)?;
+            let key = keystead_files::text::read_bytes(&key).map(Zeroizing::new)?;
             let key = Secret(String::from_utf8_lossy(&key).into_owned());
             by_host.insert(host.clone(), Identity { certificate: to_pem(&loaded.cert), key });
         }
@@ -56,7 +56,7 @@ impl OwnCertificates {
 /// Returns only the certificates of a file, which may also hold a private key.
 pub fn read_ca(file: &Path) -> Result<String> {
     read_ca_certificates(file)?;
-    Ok(to_pem(&parse(&keystead_text_file::read_bytes(file)?)?))
+    Ok(to_pem(&parse(&keystead_files::text::read_bytes(file)?)?))
 }
 
 fn to_pem(certificates: &[CertificateDer<'_>]) -> String {

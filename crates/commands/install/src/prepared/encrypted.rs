@@ -106,7 +106,7 @@ pub fn read<T: Contents>(
     ask: impl FnOnce(&str) -> Result<Zeroizing<String>>,
 ) -> Result<Decrypted<T>> {
     let name = path.display();
-    let text = keystead_text_file::read(path).with_context(|| format!("read {name}"))?;
+    let text = keystead_files::text::read(path).with_context(|| format!("read {name}"))?;
     let Some((_, rest)) = text.split_once(&format!("-----BEGIN {}-----", T::LABEL)) else {
         bail!("{name} is another kind of file: it does not contain the words {}", T::LABEL);
     };

@@ -110,7 +110,7 @@ impl MachineFolder {
         );
         let read = |name: &str| {
             let file = path.join(name);
-            keystead_text_file::read(&file).with_context(|| format!("read {}", file.display()))
+            keystead_files::text::read(&file).with_context(|| format!("read {}", file.display()))
         };
         let config = read(CONFIG_FILE)?;
         let certificate = read(CERTIFICATE_FILE)?;

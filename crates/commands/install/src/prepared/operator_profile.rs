@@ -21,7 +21,7 @@ pub fn is_in_selected_folder() -> bool {
 
 pub fn remote_node(folder: &Path, address: Option<&str>) -> Result<RemoteNode> {
     let file = folder.join(ADDRESS_FILE);
-    let default_address = keystead_text_file::read(&file)
+    let default_address = keystead_files::text::read(&file)
         .with_context(|| format!("read {} of the administrator's profile", file.display()))?;
     Ok(RemoteNode {
         address: address.unwrap_or(default_address.trim()).to_owned(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::RenewCertificateRequest;
-use keystead_atomic_file::Draft;
+use keystead_files::atomic::Draft;
 use keystead_health::NOTICE_MS;
 use keystead_lifecycle::renewal::{is_due, lasts_too_long, stems_from_kit, to_pem};
 use keystead_net::certificate_facts::{

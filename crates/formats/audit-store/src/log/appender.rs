@@ -67,7 +67,7 @@ impl SegmentWriter {
             self.journal.sync_data()?;
             // The directory of the log may be new, too.
             for named in path.ancestors().take(2) {
-                unless_missing(keystead_atomic_file::sync_folder_of(named))?;
+                unless_missing(keystead_files::atomic::sync_folder_of(named))?;
             }
             *is_created = true;
         }

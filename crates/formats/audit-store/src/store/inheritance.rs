@@ -118,7 +118,7 @@ impl Store {
     pub fn add_to_draft(&self, source: &str, file: &TrailFile, contents: &[u8]) -> io::Result<()> {
         let path = self.draft_path(source, file)?;
         path.parent().map_or(Ok(()), files::create_dir)?;
-        keystead_atomic_file::replace(&path, contents)
+        keystead_files::atomic::replace(&path, contents)
     }
 
     /// Turns the listed files of a draft into inherited trails. These replace those of an earlier
@@ -140,7 +140,7 @@ impl Store {
             self.inherited.lock().remove(&name);
             unless_missing(fs::remove_dir_all(&to))?;
             fs::rename(from, &to)?;
-            to.ancestors().take(2).try_for_each(keystead_atomic_file::sync_folder_of)?;
+            to.ancestors().take(2).try_for_each(keystead_files::atomic::sync_folder_of)?;
         }
         self.find_inherited()?.into_iter().for_each(|name| self.report(Incident::Inherited(name)));
         self.remove_draft(source)

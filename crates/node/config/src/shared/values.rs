@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_crypto::digest::sha256;
+use keystead_files::redact::{REDACTED, looks_like_key};
 use keystead_net::trusted_cas;
-use keystead_redact::{REDACTED, looks_like_key};
 use keystead_state_machine::proto::SetupRecord;
 use keystead_types::lower_hex;
 use toml::{Table, Value};

@@ -23,7 +23,7 @@ struct FaultJson {
 }
 
 pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
-    let body = &keystead_text_file::decode(body.to_vec())?;
+    let body = &keystead_files::text::decode(body.to_vec())?;
     let FaultJson { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
         .map_err(|error| anyhow::anyhow!(describe_error(&error)))
         .context(

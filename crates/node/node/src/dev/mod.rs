@@ -56,7 +56,7 @@ pub type Announce = dyn Fn(&NewAccount, &Region, Addresses) -> Result<()> + Sync
 pub fn read_seed(path: &Path) -> Result<Seed> {
     let parse = if local_kms_seed::is_yaml(path) { local_kms_seed::parse } else { Seed::parse };
     let failed = || format!("read seed file {}", path.display());
-    let text = keystead_text_file::read(path).with_context(failed)?;
+    let text = keystead_files::text::read(path).with_context(failed)?;
     parse(&text).with_context(failed)
 }
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
+use keystead_audit_api::client::{Coverage, next_page};
 use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
-use keystead_audit_client::{Coverage, next_page};
 use keystead_audit_store::Record;
 use keystead_aws_client::{json_string_field, now};
 use keystead_cluster_client::AccountTrail;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use keystead_audit_api::Search;
-use keystead_audit_client::{Coverage, csv, next_page};
+use keystead_audit_api::client::{Coverage, csv, next_page};
 use keystead_audit_store::escape_invisible;
 use keystead_aws_client::now;
 use keystead_cluster_client::{AccountTrail, Backend};

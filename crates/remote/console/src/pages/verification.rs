@@ -1,7 +1,7 @@
 //! Verifies the audit trails of all members, as `keystead audit verify` does.
 
+use keystead_audit_api::client::{Coverage, Verified, ask, coverage_since, verify_member};
 use keystead_audit_api::{Request, Status};
-use keystead_audit_client::{Coverage, Verified, ask, coverage_since, verify_member};
 use keystead_aws_client::now;
 use keystead_cluster_client::ClusterTrail;
 

@@ -68,7 +68,7 @@ impl Credentials {
 /// Reads the credentials. Errors quote neither the path nor a line, as either may be a secret.
 fn read(path: &Path) -> Result<Vec<Credential>> {
     let text =
-        Zeroizing::new(keystead_text_file::read(path).context("read the file of --credentials")?);
+        Zeroizing::new(keystead_files::text::read(path).context("read the file of --credentials")?);
     let credentials = (1..)
         .zip(text.lines().map(str::trim))
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))

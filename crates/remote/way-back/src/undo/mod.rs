@@ -6,7 +6,7 @@ mod others;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_audit_client::Trace;
+use keystead_audit_api::client::Trace;
 use serde_json::Value;
 
 use crate::command::Command;

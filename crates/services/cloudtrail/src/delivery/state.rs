@@ -69,7 +69,7 @@ impl State {
         // A plan must not name records that a power cut can take back.
         store.sync()?;
         self.note = store.sign_line(&self.signed_line()?)?;
-        keystead_atomic_file::replace(&store.dir().join(STATE_FILE), &serde_json::to_vec(&self)?)
+        keystead_files::atomic::replace(&store.dir().join(STATE_FILE), &serde_json::to_vec(&self)?)
             .map(|()| self)
     }
 

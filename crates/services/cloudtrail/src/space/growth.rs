@@ -46,7 +46,7 @@ impl Growth {
     }
 
     pub fn save(&self, dir: &Path) -> io::Result<()> {
-        keystead_atomic_file::replace(&dir.join(FILE_NAME), &serde_json::to_vec(self)?)
+        keystead_files::atomic::replace(&dir.join(FILE_NAME), &serde_json::to_vec(self)?)
     }
 
     /// Adds the sample if the last one is a day old. Returns whether it did.

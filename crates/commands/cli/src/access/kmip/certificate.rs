@@ -167,10 +167,10 @@ impl NewFolder {
     /// TrueNAS checks both the node and its own certificate against this one file.
     fn write_cas(&mut self, issuer: Option<&str>) -> Result<()> {
         let Some(path) = ca_bundle_path()? else { return Ok(()) };
-        let mut cas = keystead_text_file::read_raw(&path)
+        let mut cas = keystead_files::text::read_raw(&path)
             .with_context(|| format!("read {}", path.display()))?;
         if let Some(issuer) = issuer {
-            cas = keystead_text_file::decode(cas)?;
+            cas = keystead_files::text::decode(cas)?;
             cas.push(b'\n');
             cas.extend_from_slice(issuer.as_bytes());
         }

@@ -27,7 +27,7 @@ impl PublicKeyData for RequestedKey {
 
 /// Returns the subject and the public key. The issuer chooses the extensions.
 pub(super) fn read(path: &Path) -> Result<(DistinguishedName, RequestedKey)> {
-    let der = der_of(keystead_text_file::read_raw(path)?)
+    let der = der_of(keystead_files::text::read_raw(path)?)
         .context("the file must have exactly one certificate signing request, in PEM or DER")?;
     let Ok((_, request)) = X509CertificationRequest::from_der(&der) else {
         bail!("the signing request is damaged")
@@ -60,7 +60,7 @@ fn der_of(file: Vec<u8>) -> Option<Vec<u8>> {
     if X509CertificationRequest::from_der(&file).is_ok_and(|(rest, _)| rest.is_empty()) {
         return Some(file);
     }
-    let text = keystead_net::pem::normalise(&keystead_text_file::decode(file).ok()?);
+    let text = keystead_net::pem::normalise(&keystead_files::text::decode(file).ok()?);
     // Windows and Java write this label.
     let text =
         String::from_utf8_lossy(&text).replace("NEW CERTIFICATE REQUEST", "CERTIFICATE REQUEST");

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use keystead_config::is_plausible_path;
-use keystead_redact::REDACTED;
+use keystead_files::redact::REDACTED;
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -54,7 +54,7 @@ fn last_lines(mut log: impl BufRead) -> io::Result<Value> {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
             last.extend(serde_json::from_str(line).ok().filter(is_entry));
         } else if after_panic || has_plain_prefix(line) {
-            last.push_back(redact_long_words(&keystead_redact::redact_text(line)).into());
+            last.push_back(redact_long_words(&keystead_files::redact::redact_text(line)).into());
         }
         after_panic = line.starts_with(PANIC_PREFIX);
         if last.len() > MAX_LINES {

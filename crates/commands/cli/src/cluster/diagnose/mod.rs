@@ -45,7 +45,7 @@ pub struct DiagnoseArguments {
 pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     let path = arguments.config.path();
     // An unreadable configuration means the wrong user or directory, so there is nothing to report.
-    keystead_text_file::read_raw(path)
+    keystead_files::text::read_raw(path)
         .with_context(|| format!("read configuration {}", path.display()))?;
     let log = match &arguments.log {
         Some(file) => Ok(log::from_file(file)?),

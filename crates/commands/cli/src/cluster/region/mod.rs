@@ -116,7 +116,7 @@ async fn print_card(arguments: RegionArguments) -> Result<()> {
 
 fn read_card(path: &Path) -> Result<proto::RegionCard> {
     let read = || format!("read the card {}", path.display());
-    let text = keystead_text_file::read(path).with_context(read)?;
+    let text = keystead_files::text::read(path).with_context(read)?;
     let card: Card = serde_json::from_str(&text).with_context(read)?;
     let cluster: ClusterId = card.cluster_id.parse().with_context(read)?;
     Ok(proto::RegionCard {

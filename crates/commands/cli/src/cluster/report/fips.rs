@@ -40,19 +40,20 @@ impl FipsFindings {
             ..Search::default()
         };
         let mut calls = BTreeMap::new();
-        let problems = match keystead_audit_client::search(source, search, MAX_RECORDS, |line| {
-            count(line, &mut calls)
-        })
-        .await
-        {
-            Ok(end) => {
-                let more = end
-                    .has_more
-                    .then(|| format!("only the newest {MAX_RECORDS} calls are counted"));
-                end.coverage.sentences().into_iter().chain(more).collect()
-            }
-            Err(error) => vec![format!("the audit trail could not be searched: {error:#}")],
-        };
+        let problems =
+            match keystead_audit_api::client::search(source, search, MAX_RECORDS, |line| {
+                count(line, &mut calls)
+            })
+            .await
+            {
+                Ok(end) => {
+                    let more = end
+                        .has_more
+                        .then(|| format!("only the newest {MAX_RECORDS} calls are counted"));
+                    end.coverage.sentences().into_iter().chain(more).collect()
+                }
+                Err(error) => vec![format!("the audit trail could not be searched: {error:#}")],
+            };
         let mut calls = Vec::from_iter(calls);
         calls.sort_by_cached_key(|(_, calls)| Reverse(calls.last.clone()));
         let callers = calls.into_iter().map(|([principal, operation, service], calls)| {

@@ -1,8 +1,8 @@
 //! The part of `keystead cluster report` about the audit trail: its gaps, and its risky settings.
 
 use anyhow::Result;
+use keystead_audit_api::client::{Coverage, ask, coverage_since};
 use keystead_audit_api::{Request, Status};
-use keystead_audit_client::{Coverage, ask, coverage_since};
 use keystead_terminal::output::print_escaped;
 use serde_json::{Value, json};
 

@@ -10,7 +10,7 @@ use super::STDIN_PATH;
 use super::openssh::{self, Content};
 
 pub(super) fn pkcs8_from_text(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
-    let bytes = Zeroizing::new(keystead_text_file::decode(content.to_vec()).unwrap_or_default());
+    let bytes = Zeroizing::new(keystead_files::text::decode(content.to_vec()).unwrap_or_default());
     let text = Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned());
     // Each key has these words in its first and in its last line.
     if text.matches("PRIVATE KEY-----").count() > 2 {

@@ -70,7 +70,7 @@ pub(super) fn read(directory: &Path) -> Result<ServerKeys> {
 fn read_file(path: &Path, is_advertised: bool) -> Result<KeyFile> {
     let about = fs::metadata(path)?;
     ensure!(about.is_file() && about.len() <= MAX_FILE_BYTES, "this is no file with one key");
-    let text = Zeroizing::new(keystead_text_file::decode(fs::read(path)?)?);
+    let text = Zeroizing::new(keystead_files::text::decode(fs::read(path)?)?);
     Ok(KeyFile { key: PrivateKey::parse(&text)?, is_advertised, modified: about.modified()? })
 }
 

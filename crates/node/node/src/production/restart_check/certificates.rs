@@ -61,7 +61,7 @@ impl CertificateCheck {
                 return None;
             }
             // The error of a damaged PEM file may quote the key.
-            Err(error) => keystead_redact::redact_text(&error.to_string()),
+            Err(error) => keystead_files::redact::redact_text(&error.to_string()),
         };
         let cause = format!("The node could not load its certificate for members: {reason}.");
         let next = if has_external_ca {

@@ -151,7 +151,7 @@ fn describe_doubtful_edit(reason: &str) -> Finding {
 }
 
 fn redacted(error: &anyhow::Error) -> String {
-    keystead_redact::redact_text(&format!("{error:#}"))
+    keystead_files::redact::redact_text(&format!("{error:#}"))
 }
 
 impl RestartCheck for NodeRestartCheck {

@@ -88,5 +88,7 @@ async fn check(server: &RegionServer, seals: AutomaticSeals) -> Option<Finding> 
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    Some(Finding::of(Condition::SealLost).with_reason(&keystead_redact::redact_text(&reason)))
+    Some(
+        Finding::of(Condition::SealLost).with_reason(&keystead_files::redact::redact_text(&reason)),
+    )
 }

@@ -96,7 +96,7 @@ fn time_of_change(file: &Path) -> Option<SystemTime> {
 /// Without the list, the next start learns it again.
 fn save(list_file: &Path, files: &BTreeSet<PathBuf>) {
     let lines = Vec::from_iter(files.iter().map(|file| format!("{}\n", file.display())));
-    if let Err(error) = keystead_atomic_file::replace(list_file, lines.concat().as_bytes()) {
+    if let Err(error) = keystead_files::atomic::replace(list_file, lines.concat().as_bytes()) {
         tracing::debug!(%error, "the list of supplied files was not saved");
     }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::{Filter, Search};
 use anyhow::{Context, Result};
-use keystead_audit_api::{Filter, Search};
 use keystead_audit_store::{Count, Record, short_fingerprint};
 use keystead_types::{AccountId, CredentialId, Person, UnixMillis};
 use serde_json::Value;
 
-use crate::coverage::Coverage;
-use crate::search::search;
-use crate::transport::Transport;
+use super::coverage::Coverage;
+use super::search::search;
+use super::transport::Transport;
 
 const KEYS_PER_SEARCH: usize = 100;
 const MAX_CREDENTIALS: usize = 10_000;

@@ -2,7 +2,6 @@
 //!
 //! Every text file that a user writes is read here. Line endings stay as they are, because they can
 //! be part of a passphrase.
-#![forbid(unsafe_code)]
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};

@@ -1,6 +1,5 @@
 //! Creates or replaces a file in one step. After a crash, the file has its old contents or all of
 //! its new ones.
-#![forbid(unsafe_code)]
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};

@@ -1,13 +1,13 @@
 //! Who used a key: by the cluster's counts, and by records where it has none.
 
+use crate::{Filter, Search, Usage, Wanted};
 use anyhow::{Context, Result};
-use keystead_audit_api::{Filter, Search, Usage, Wanted};
 use keystead_audit_store::{Caller, Count, Gap, LogName, Record, Span};
 use keystead_types::{CryptographicOperation, UnixMillis};
 
-use crate::coverage::Coverage;
-use crate::search::{next_page, search};
-use crate::transport::Transport;
+use super::coverage::Coverage;
+use super::search::{next_page, search};
+use super::transport::Transport;
 
 /// A part of a day is counted by its records if the whole day has at most this many calls.
 const MAX_CALLS_OF_PARTIAL_DAY: u64 = 2000;

@@ -1,14 +1,14 @@
 //! Pages through a search.
 
-use anyhow::{Result, ensure};
-use keystead_audit_api::{
+use crate::{
     FOURTH_VERSION, Filter, NEEDS_THIRD_VERSION, Request, SECOND_VERSION, Search, Searched,
     THIRD_VERSION, Wanted,
 };
+use anyhow::{Result, ensure};
 use keystead_types::RequestId;
 
-use crate::coverage::Coverage;
-use crate::transport::{Transport, ask};
+use super::coverage::Coverage;
+use super::transport::{Transport, ask};
 
 /// With a range of addresses, few records of a page may match.
 const RECORDS_FOR_RANGE: usize = 1000;

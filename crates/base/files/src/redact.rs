@@ -1,5 +1,4 @@
 //! Keeps secrets out of errors and logs when a user has pasted one in the place of a file name.
-#![forbid(unsafe_code)]
 
 use std::path::Path;
 

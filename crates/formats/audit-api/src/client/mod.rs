@@ -1,6 +1,5 @@
 //! Asks a cluster about its audit trail, for the commands and the console. Every answer comes with its
 //! [`Coverage`].
-#![forbid(unsafe_code)]
 
 mod coverage;
 pub mod csv;

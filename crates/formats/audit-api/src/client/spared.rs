@@ -1,12 +1,12 @@
 //! Warns if the commands of a trace would end a credential that was meant to stay.
 
+use crate::{Filter, Search};
 use anyhow::Result;
-use keystead_audit_api::{Filter, Search};
 use serde_json::Value;
 
-use crate::search::search;
-use crate::trace::Trace;
-use crate::transport::Transport;
+use super::search::search;
+use super::trace::Trace;
+use super::transport::Transport;
 
 /// So many of the latest revocations are read.
 const MAX_REVOCATIONS: usize = 1000;

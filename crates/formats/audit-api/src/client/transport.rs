@@ -1,7 +1,7 @@
 //! The way by which requests reach a trail.
 
+use crate::Request;
 use anyhow::Result;
-use keystead_audit_api::Request;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -1,9 +1,9 @@
 //! Verifies the trails that a member holds.
 
-use keystead_audit_api::Request;
+use crate::Request;
 use keystead_audit_store::{Adopted, Finding, Progress, Report};
 
-use crate::transport::{Transport, ask};
+use super::transport::{Transport, ask};
 
 /// The result for one trail.
 #[derive(Default)]
