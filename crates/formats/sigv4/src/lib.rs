@@ -27,7 +27,7 @@ pub use date::AmzDate;
 pub use key::SigningKey;
 pub use presigned::QuerySignature;
 pub use rejection::{AbsentHeader, ErrorCodes, Rejection};
-pub use request::{ReceivedRequest, Request, header_value_text};
+pub use request::{ReceivedRequest, Request, header_text, header_value_text};
 pub use sign::{Credentials, SignError, sign};
 pub use verify::{CONTENT_HASH_HEADER, verify, verify_forwarded, verify_received};
 

@@ -71,6 +71,14 @@ impl ReceivedRequest {
     }
 }
 
+/// Returns the first value of a header, if it is ASCII.
+pub fn header_text(
+    headers: &HeaderMap,
+    name: impl http::header::AsHeaderName,
+) -> Option<&str> {
+    header_value_text(headers.get(name)?)
+}
+
 /// Like `HeaderValue::to_str`, but not byte by byte. No value has a control character except the tab.
 #[inline]
 pub fn header_value_text(value: &HeaderValue) -> Option<&str> {

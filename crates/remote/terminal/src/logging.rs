@@ -19,7 +19,10 @@ const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::r
     openraft::raft::api::management=off,openraft::raft_state=error,rustls::msgs=error";
 
 /// Targets that a release has logged under, and the targets of the same lines today.
-const MOVED_TARGETS: [(&str, &str); 1] = [("keystead_peers", "keystead_multi_region")];
+const MOVED_TARGETS: [(&str, &str); 2] = [
+    ("keystead_peers", "keystead_multi_region"),
+    ("keystead_server::front::grpc_standard", "keystead_grpc::standard"),
+];
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -20,6 +20,7 @@ mod lasting_token;
 pub mod pending_managed_key;
 pub mod pipeline;
 pub mod planned_request;
+pub mod request_body;
 pub mod resolve;
 pub mod resource;
 pub mod role_session;

@@ -8,16 +8,18 @@ use keystead_api::{Error, ErrorCode, Wire, messages};
 use keystead_auth::context::RequestContext;
 use keystead_auth::credentials::Credentials;
 use keystead_auth::pipeline::Reply;
+use keystead_auth::request_body::serialization_error;
+use keystead_sigv4::header_text;
 use keystead_sigv4::scoped_region;
 use keystead_types::RequestId;
 use serde_json::Value;
 use tonic::body::Body;
 
+use super::Frontend;
 use super::json::{SmallService, TARGET_PREFIX};
-use super::request::{HttpRequest, header_text};
+use super::request::HttpRequest;
 use super::response::{add_common_headers, add_index_and_leader_headers, with_headers};
 use super::routes::CBOR_PATH_PREFIX;
-use super::{Frontend, serialization_error};
 
 const PROTOCOL_HEADER: &str = "smithy-protocol";
 const PROTOCOL: &str = "rpc-v2-cbor";

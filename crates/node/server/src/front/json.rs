@@ -11,12 +11,13 @@ use keystead_auth::pipeline::Reply;
 use keystead_kms::tagging;
 use keystead_review_api::stored_keys::CHANGE_TARGET_PREFIX;
 use keystead_review_api::{Operation as _, RehearseKey, credentials};
+use keystead_sigv4::header_text;
 use keystead_sigv4::scoped_region;
 use keystead_types::RequestId;
 use tonic::body::Body;
 
 use super::Frontend;
-use super::request::{HttpRequest, header_text};
+use super::request::HttpRequest;
 use super::response::{add_common_headers, add_index_and_leader_headers, reuse, with_headers};
 use crate::review::SharedHealth;
 use crate::served_region::ServedRegion;

@@ -3,11 +3,6 @@
 mod browser;
 mod cbor;
 mod grpc;
-mod grpc_batch;
-mod grpc_standard;
-mod grpc_status;
-mod grpc_sts;
-mod health;
 mod json;
 mod jwks;
 mod kmip;
@@ -27,9 +22,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, Response, StatusCode, header};
-use keystead_api::{Error, ErrorCode};
+use keystead_auth::request_body::{body_error, serialization_error};
+use keystead_grpc::{StandardServices, error_to_status, framing, is_standard_path};
 use keystead_kms::registry::Registry;
-use keystead_net::body::{self, BodyError, RequestBody};
+use keystead_net::body::{self, RequestBody};
 use keystead_net::draining::DrainSignal;
 use keystead_net::listener::{CloseConnection, KnownCaller, ResponseFuture, Service, TlsSession};
 use keystead_net::proxies::{Proxies, ProxyOptions};
@@ -81,7 +77,7 @@ pub struct Frontend {
     registry: Registry,
     options: FrontendOptions,
     proxies: Proxies,
-    grpc: grpc_standard::StandardServices,
+    grpc: StandardServices,
     readiness: Arc<Readiness>,
     scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
@@ -96,7 +92,7 @@ impl Frontend {
         options: FrontendOptions,
     ) -> Self {
         readiness.health.notes().kmip_account = options.kmip_account;
-        let grpc = grpc_standard::StandardServices::new(readiness.clone());
+        let grpc = StandardServices::new(readiness.clone());
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::default(), FairScheduler::new());
         let detached = TaskTracker::new();
@@ -159,8 +155,8 @@ impl Service for Frontend {
         info: Arc<ConnectionInfo>,
     ) -> ResponseFuture {
         let route = Route::for_request(&request, self.options.transit.is_some());
-        let deadline = (route == Route::Grpc).then(|| grpc::parse_timeout(request.headers()));
-        let is_standard = route == Route::Grpc && grpc_standard::is_standard_service(&request);
+        let deadline = (route == Route::Grpc).then(|| framing::parse_timeout(request.headers()));
+        let is_standard = route == Route::Grpc && is_standard_path(request.uri().path());
         let answering: ResponseFuture =
             if is_standard && !self.is_blocked_browser_request(request.headers()) {
                 Box::pin(async move { self.grpc.serve(request).await })
@@ -196,7 +192,7 @@ impl Service for Frontend {
         let Some(deadline) = deadline.flatten() else { return answering };
         Box::pin(async move {
             let answer = tokio::time::timeout(deadline, answering).await;
-            answer.unwrap_or_else(|_| grpc::deadline_exceeded())
+            answer.unwrap_or_else(|_| framing::deadline_exceeded())
         })
     }
 }
@@ -237,7 +233,7 @@ impl Frontend {
                     "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
                 return text_response(StatusCode::NOT_FOUND, text);
             }
-            Route::Grpc => request.body = grpc::request_message(&head.headers, request.body),
+            Route::Grpc => request.body = framing::request_message(&head.headers, request.body),
             _ if head.headers.contains_key(header::CONTENT_ENCODING) => {
                 request.body = Err(serialization_error("Content-Encoding is not supported."));
             }
@@ -248,7 +244,7 @@ impl Frontend {
         }
         match (route, &mut request.context(info, &self.proxies)) {
             (Route::Grpc, Ok(context)) => grpc::serve(self, request, context, info).await,
-            (Route::Grpc, Err(error)) => grpc_status::error_to_status(error, None).into_http(),
+            (Route::Grpc, Err(error)) => error_to_status(error, None).into_http(),
             (Route::Query, Ok(context)) => Box::pin(query::serve(self, request, context)).await,
             (Route::Transit, Ok(context)) => {
                 Box::pin(transit::serve(self, request, context, info)).await
@@ -259,22 +255,4 @@ impl Frontend {
             (_, Err(error)) => json::error_response(error, None),
         }
     }
-}
-
-fn body_error(error: BodyError) -> Error {
-    match error {
-        BodyError::TooLarge => {
-            Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB.")
-        }
-        BodyError::ReadFailed => serialization_error("The request body could not be read."),
-        BodyError::TimedOut => serialization_error("The request body did not arrive in time."),
-        BodyError::BudgetExhausted => {
-            let text = "The node's memory for large requests is used up. Try again.";
-            Error::new(ErrorCode::ThrottlingException, text)
-        }
-    }
-}
-
-fn serialization_error(text: &'static str) -> Error {
-    Error::new(ErrorCode::SerializationException, text)
 }

@@ -14,7 +14,7 @@ use keystead_net::listener::{CloseConnection, Listener, ResponseFuture, TlsSessi
 use keystead_types::RequestId;
 
 use super::routes::{CBOR_PATH_PREFIX, is_form, is_grpc};
-use super::{cbor, grpc_status, json, query, transit};
+use super::{cbor, json, query, transit};
 use crate::front::Service;
 
 /// A step of a node's start that can take long.
@@ -61,7 +61,7 @@ impl Service for StartStep {
             let (headers, error) = (request.headers(), self.error());
             let id = random::bytes().ok().map(RequestId::from_random);
             let mut response = if is_grpc(headers) {
-                grpc_status::error_to_status(&error, id).into_http()
+                keystead_grpc::error_to_status(&error, id).into_http()
             } else if request.uri().path().starts_with(keystead_transit::PATH_PREFIX) {
                 let status =
                     keystead_transit::status(request.method(), request.uri(), || None, async {

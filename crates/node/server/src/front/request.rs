@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use http::header::{self, AsHeaderName};
+use http::header;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request};
 use keystead_api::Error;
@@ -19,7 +19,7 @@ use keystead_net::draining::DrainSignal;
 use keystead_net::listener::TlsSession;
 use keystead_net::proxies::Proxies;
 use keystead_region::throttle::Connection;
-use keystead_sigv4::{ReceivedRequest, header_value_text};
+use keystead_sigv4::{ReceivedRequest, header_text, header_value_text};
 use keystead_telemetry::{RequestTrace, TRACEPARENT_HEADER};
 use keystead_types::{ClientCertificate, UnixMillis, tang};
 use tokio::sync::Semaphore;
@@ -180,10 +180,6 @@ impl<'a> ContextHeaders<'a> {
         }
         found
     }
-}
-
-pub(super) fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    header_value_text(headers.get(name)?)
 }
 
 /// HTTP/2 has the host in the URI.

@@ -7,6 +7,7 @@ use http::{HeaderMap, HeaderValue};
 use keystead_api::{Error, ErrorCode};
 use keystead_auth::credentials::ROLE_ARN_METADATA;
 use keystead_auth::token_proof;
+use keystead_grpc::REGION_METADATA;
 use keystead_review_api::IF_POLICY_HEADER;
 use keystead_types::tang;
 
@@ -19,7 +20,6 @@ pub(super) const INVOCATION_ID_HEADER: &str = "amz-sdk-invocation-id";
 pub(super) const GRPC_REQUEST_ID_HEADER: &str = "keystead-request-id";
 
 /// The gRPC metadata key that selects the Region if the node serves several.
-pub(super) const REGION_METADATA: &str = "keystead-region";
 
 /// Whether the header is optional and is read as ASCII, so that other bytes would make it seem absent.
 #[inline]

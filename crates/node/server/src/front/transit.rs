@@ -3,13 +3,14 @@
 use http::{Response, StatusCode};
 use keystead_api::messages;
 use keystead_auth::context::RequestContext;
+use keystead_auth::request_body::body_error;
 use keystead_transit::{Reply, Services};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
+use super::Frontend;
 use super::request::{ConnectionInfo, HttpRequest};
 use super::response::{add_common_headers, full_response};
-use super::{Frontend, body_error};
 
 /// Every request may use this much memory without a reservation.
 const FREE_BYTES: usize = 4096;

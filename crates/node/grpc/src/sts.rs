@@ -9,9 +9,9 @@ use keystead_iam::service::STS;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use serde_json::Value;
 
-use crate::served_region::ServedRegion;
+use crate::host::Services;
 
-pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
+pub(crate) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
 
 /// The maximum number of fields in a request, the same as for form parameters. The limit is needed
 /// because conversion precedes authentication and turns a few bytes per field into hundreds.
@@ -44,8 +44,8 @@ const fn operation<I: Message, O: Message>(name: &'static str) -> Operation {
 }
 
 /// Executes one call, whose protobuf message is `body`.
-pub(super) async fn invoke(
-    region: &ServedRegion,
+pub(crate) async fn invoke(
+    region: &impl Services,
     context: &RequestContext,
     method: &str,
     body: Result<Bytes, Error>,
@@ -57,7 +57,7 @@ pub(super) async fn invoke(
         form
     });
     let result =
-        STS.invoke(&region.server, &region.audit, context, form, ResponseFormat::Json).await;
+        STS.invoke(region.server(), region.audit(), context, form, ResponseFormat::Json).await;
     let text = result.map_err(|fault| fault_to_api_error(&fault))?;
     let result = serde_json::from_str::<Value>(&text).ok();
     let result = result

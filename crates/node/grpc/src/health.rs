@@ -12,19 +12,18 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::{grpc_batch, grpc_sts};
-use crate::readiness::Readiness;
-
-pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
+use crate::dispatch::KMS_SERVICE;
+use crate::host::ReadinessSource;
+use crate::{batch, sts};
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the health service. It reports the node's readiness for every service that is served.
-pub(super) fn service(readiness: Arc<Readiness>) -> HealthServer<impl Health> {
+pub(crate) fn service(readiness: Arc<dyn ReadinessSource>) -> HealthServer<impl Health> {
     HealthServer::new(ReadinessHealth(readiness))
 }
 
-struct ReadinessHealth(Arc<Readiness>);
+struct ReadinessHealth(Arc<dyn ReadinessSource>);
 
 #[tonic::async_trait]
 impl Health for ReadinessHealth {
@@ -35,7 +34,7 @@ impl Health for ReadinessHealth {
         if !is_served(&request) {
             return Err(Status::not_found("There is no such service here."));
         }
-        Ok(Response::new(health_response(self.0.check().await.is_ok())))
+        Ok(Response::new(health_response(self.0.is_ready().await)))
     }
 
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
@@ -47,7 +46,7 @@ impl Health for ReadinessHealth {
         let (readiness, is_served) = (self.0.clone(), is_served(&request));
         let unknown = HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() };
         let answer = move |ready| if is_served { health_response(ready) } else { unknown };
-        let mut statuses = readiness.watch().boxed();
+        let mut statuses = readiness.changes();
         // Over HTTP/1, the listener notices only by a write that a client has left.
         if request.extensions().get() != Some(&Version::HTTP_2) {
             statuses = with_repetitions(statuses);
@@ -66,10 +65,7 @@ fn with_repetitions(changes: BoxStream<'static, bool>) -> BoxStream<'static, boo
 
 /// Returns whether this process serves the named service. An empty name means the whole process.
 fn is_served(request: &Request<HealthCheckRequest>) -> bool {
-    matches!(
-        request.get_ref().service.as_str(),
-        "" | KMS_SERVICE | grpc_batch::SERVICE | grpc_sts::SERVICE
-    )
+    matches!(request.get_ref().service.as_str(), "" | KMS_SERVICE | batch::SERVICE | sts::SERVICE)
 }
 
 fn health_response(ready: bool) -> HealthCheckResponse {

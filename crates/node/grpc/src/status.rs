@@ -16,7 +16,7 @@ const ACCEPT_ENCODING_HEADER: &str = "grpc-accept-encoding";
 const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 
 /// Converts an error to a status with `google.rpc.ErrorInfo`, whose reason is the AWS error code.
-pub(super) fn error_to_status(error: &Error, request_id: Option<RequestId>) -> Status {
+pub fn error_to_status(error: &Error, request_id: Option<RequestId>) -> Status {
     let id = request_id.map(|id| id.to_string()).unwrap_or_default();
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
     let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
@@ -27,7 +27,7 @@ pub(super) fn error_to_status(error: &Error, request_id: Option<RequestId>) -> S
     status
 }
 
-pub(super) fn error_message(error: &Error) -> String {
+pub(crate) fn error_message(error: &Error) -> String {
     let mut text = with_proto_field_names(error.message_or_fallback());
     text.truncate(text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES));
     text

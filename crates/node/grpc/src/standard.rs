@@ -3,16 +3,16 @@
 use std::sync::{Arc, OnceLock};
 
 use http::Response;
+use keystead_auth::request_body::body_error;
 use keystead_net::body::{self, RequestBody};
 use keystead_net::listener::CLIENT_WINDOW_BYTES;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-use super::grpc_status::error_to_status;
-use super::routes::is_grpc;
-use super::{body_error, health};
-use crate::readiness::Readiness;
+use crate::health;
+use crate::host::ReadinessSource;
+use crate::status::error_to_status;
 
 const HEALTH_PREFIX: &str = "/grpc.health.";
 const REFLECTION_PREFIX: &str = "/grpc.reflection.";
@@ -35,18 +35,18 @@ const DESCRIPTORS: [&[u8]; 6] = [
 ];
 
 /// The health and reflection services. They are built on first use, so as not to delay startup.
-pub(super) struct StandardServices {
-    readiness: Arc<Readiness>,
+pub struct StandardServices {
+    readiness: Arc<dyn ReadinessSource>,
     routes: OnceLock<Routes>,
 }
 
 impl StandardServices {
-    pub(super) fn new(readiness: Arc<Readiness>) -> Self {
+    pub fn new(readiness: Arc<dyn ReadinessSource>) -> Self {
         Self { readiness, routes: OnceLock::new() }
     }
 
-    /// Handles a call for which [`is_standard_service`] returns `true`.
-    pub(super) async fn serve(&self, mut request: http::Request<RequestBody>) -> Response<Body> {
+    /// Handles a call for which [`is_standard_path`] returns `true`.
+    pub async fn serve(&self, mut request: http::Request<RequestBody>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
         let bytes = if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
@@ -80,9 +80,7 @@ impl StandardServices {
     }
 }
 
-/// Returns whether a request is for health or reflection. These services read the body themselves.
-pub(super) fn is_standard_service(request: &http::Request<RequestBody>) -> bool {
-    let path = request.uri().path();
-    is_grpc(request.headers())
-        && (path.starts_with(HEALTH_PREFIX) || path.starts_with(REFLECTION_PREFIX))
+/// Returns whether a call is for health or reflection. These services read the body themselves.
+pub fn is_standard_path(path: &str) -> bool {
+    path.starts_with(HEALTH_PREFIX) || path.starts_with(REFLECTION_PREFIX)
 }

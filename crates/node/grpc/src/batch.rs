@@ -6,6 +6,7 @@ use futures::future::join_all;
 use keystead_api::{Error, ErrorCode, Wire, messages};
 use keystead_auth::context::RequestContext;
 use keystead_auth::pipeline::Reply;
+use keystead_auth::request_body::{body_error, serialization_error};
 use keystead_kms::Kms;
 use keystead_kms::registry::Handler;
 use keystead_net::budget::Reservation;
@@ -15,10 +16,9 @@ use prost::Message;
 use prost::encoding::{self, DecodeContext};
 use tonic::Code;
 
-use super::grpc_status::error_message;
-use super::{body_error, serialization_error};
+use crate::status::error_message;
 
-pub(super) const SERVICE: &str = "keystead.kms.v1.BatchService";
+pub(crate) const SERVICE: &str = "keystead.kms.v1.BatchService";
 
 const OPERATIONS: [&str; 6] =
     ["Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "Sign", "GenerateMac"];
@@ -61,11 +61,11 @@ struct ItemError {
 }
 
 /// Returns the operation that a method of the service calls for each item.
-pub(super) fn operation_of(method: &str) -> Option<&str> {
+pub(crate) fn operation_of(method: &str) -> Option<&str> {
     method.strip_prefix("Batch").filter(|name| OPERATIONS.contains(name))
 }
 
-pub(super) struct Batch<'a> {
+pub(crate) struct Batch<'a> {
     pub kms: &'a Kms,
     pub invoke: Handler,
     pub traceparent: Option<&'a str>,
@@ -75,7 +75,7 @@ pub(super) struct Batch<'a> {
 impl Batch<'_> {
     /// Runs the first item alone. So an unknown caller causes no more work than with a single call,
     /// and a node without a quorum lets the client try another.
-    pub(super) async fn run(&self, context: &mut RequestContext, body: Bytes) -> Reply<Bytes> {
+    pub(crate) async fn run(&self, context: &mut RequestContext, body: Bytes) -> Reply<Bytes> {
         let mut items = match split(body) {
             Ok(items) => items,
             Err(error) => return Err(self.kms.reject(context, error).await).into(),
