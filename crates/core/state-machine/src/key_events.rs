@@ -10,21 +10,7 @@ use crate::view::View;
 /// Finds the events of one key in its old and its new version.
 type Compare<'a> = dyn Fn(Option<&Key>, Option<&Key>) -> Vec<KeyEvent> + 'a;
 
-/// Returns whether [`key_events`] can find something for this operation.
-pub fn may_cause_key_events(operation: &Operation) -> bool {
-    matches!(
-        operation,
-        Operation::DeleteDueKeys(_)
-            | Operation::ExpireMaterials(_)
-            | Operation::RotateDueKeys(_)
-            | Operation::RotateKey(_)
-            | Operation::CreateManagedKey(_)
-            | Operation::ReceiveMessages(_)
-            | Operation::FailOver(_)
-    )
-}
-
-/// Compares the Views before and after a command.
+/// Compares the Views before and after a command that has the flag `CausesKeyEvents`.
 pub fn key_events(
     (before, after): (&View, &View),
     operation: &Operation,

@@ -32,6 +32,7 @@ mod loader;
 mod model;
 mod operators;
 mod people;
+mod properties;
 mod quotas;
 mod reason;
 mod record_id;
@@ -55,7 +56,7 @@ pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.state.v1.rs"));
 }
 
-pub use apply::{Applied, UnknownCommand, apply, preview_key, required_version};
+pub use apply::{Applied, UnknownCommand, apply, preview_key};
 pub use audit::{Audit, RESTORE_ORIGIN};
 pub use cluster_versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
@@ -73,7 +74,7 @@ pub use credentials::{
 pub use differences::Difference;
 pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
-pub use key_events::{key_events, may_cause_key_events};
+pub use key_events::key_events;
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use lineage::{IncarnationClaim, Lineage};
 pub use loader::{LOAD_PHASES, ParsedRow, RowParser, ViewLoader};
@@ -86,6 +87,7 @@ pub use model::{
 };
 pub use operators::{ApprovingShares, Operators, is_in_shares};
 pub use people::People;
+pub use properties::{Flag, required_version};
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use record_id::RecordId;

@@ -6,10 +6,8 @@ use keystead_crypto::seal::shares::ShareScheme;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_types::UnixMillis;
 
-use crate::proto::change_renewal::Change;
 use crate::proto::{
-    ApprovalRequest, ChangeRenewal, ExcludedOperator, OperatorExpiry, OperatorsRecord,
-    RenewalRecord,
+    ApprovalRequest, ExcludedOperator, OperatorExpiry, OperatorsRecord, RenewalRecord,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -64,13 +62,6 @@ impl RenewalRecord {
     /// Whether this operator is known to have a certificate that lasts at least as long.
     pub fn knows_expiry(&self, new: &OperatorExpiry) -> bool {
         self.expiries.iter().any(|old| old.name == new.name && old.expires_ms >= new.expires_ms)
-    }
-}
-
-impl ChangeRenewal {
-    /// Returns the new setting if this turns the renewal of operators on or off.
-    pub(crate) fn switch(&self) -> Option<bool> {
-        if let Some(Change::SetOperatorRenewal(on)) = self.change { Some(on) } else { None }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Resource quotas of accounts and keys.
 
 use crate::limits::{ALIASES_PER_KEY, GRANTS_PER_KEY, KEYS_PER_ACCOUNT, TAGS_PER_KEY};
-use crate::proto::command::Operation;
+use crate::properties::Flag;
 use crate::proto::{Command, ResourceQuotas};
 
 /// The quotas that apply to a command.
@@ -29,17 +29,7 @@ impl Default for Quotas {
 impl Quotas {
     /// Adds the quotas to the command, if its operation is subject to a quota.
     pub fn add_to_command(self, command: &mut Command) {
-        let counted = matches!(
-            command.operation,
-            Some(
-                Operation::CreateKey(_)
-                    | Operation::CreateAlias(_)
-                    | Operation::UpdateAlias(_)
-                    | Operation::CreateGrant(_)
-                    | Operation::TagKey(_)
-            )
-        );
-        if counted {
+        if command.operation.as_ref().is_some_and(|operation| operation.has(Flag::HasQuota)) {
             command.quotas = Some(self.into());
         }
     }

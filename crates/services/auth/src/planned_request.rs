@@ -8,9 +8,8 @@ use keystead_audit::{AuditTrail, Event};
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
-use keystead_state_machine::proto::command::Operation;
 use keystead_state_machine::proto::{Reason, outcome};
-use keystead_state_machine::{Command, View};
+use keystead_state_machine::{Command, Flag, View};
 
 use crate::authenticate::authenticate;
 use crate::author::{Author, StateChange};
@@ -55,14 +54,12 @@ impl PlannedRequest<'_> {
         event: &mut Event,
     ) -> Result<(), Failure> {
         let region = self.region;
-        let adds_stored_keys = matches!(
-            &command.operation,
-            Some(Operation::ChangeStoredKeys(change)) if !change.added.is_empty()
-        );
-        if adds_stored_keys {
+        let has = |flag| command.operation.as_ref().is_some_and(|operation| operation.has(flag));
+        let adds_material = has(Flag::AddsMaterial);
+        if adds_material {
             region.admit_new_material().await?;
         }
-        let turn = match command.operation.as_ref().is_some_and(is_urgent) {
+        let turn = match has(Flag::Urgent) {
             true => None,
             false => region.throttle.changes.wait_for_turn(caller.principal.account()).await,
         };
@@ -73,7 +70,7 @@ impl PlannedRequest<'_> {
         let applied = applied?;
         event.set_log_index(applied.index);
         match applied.outcome.result {
-            Some(outcome::Result::Done(_)) if adds_stored_keys => {
+            Some(outcome::Result::Done(_)) if adds_material => {
                 Ok(region.wait_for_archive(applied.index).await?)
             }
             Some(outcome::Result::Done(_)) => Ok(()),
@@ -119,17 +116,6 @@ impl<T: Send, F: ServiceError> RequestHandler for Handler<'_, T, F> {
             Err(Failure::Stale) => Err(Failure::Stale),
             Err(Failure::Error(error)) => Err(F::from(error).into()),
         }
-    }
-}
-
-/// Returns whether people make this change to stop the use of something.
-fn is_urgent(operation: &Operation) -> bool {
-    match operation {
-        Operation::RevokeToken(_)
-        | Operation::RevokeCredentials(_)
-        | Operation::RemoveKmipClient(_) => true,
-        Operation::ChangeStoredKeys(change) => change.updated.iter().any(|one| one.is_destroyed),
-        _ => false,
     }
 }
 

@@ -7,9 +7,8 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_auth::author::{Author, StateChange};
 use keystead_auth::pipeline::Failure;
 use keystead_state_machine::limits::KEY_STORES_PER_ACCOUNT;
-use keystead_state_machine::proto::command::Operation;
 use keystead_state_machine::proto::{self, outcome};
-use keystead_state_machine::{Command, View};
+use keystead_state_machine::{Command, Flag, View};
 use keystead_types::{AliasArn, KeyState, Origin};
 
 use crate::call::Call;
@@ -54,11 +53,13 @@ pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome
     // A retry of a change that was made must not be told that nothing changed.
     let is_repeated =
         || command.request_id[..].try_into().is_ok_and(|id| call.view.first_result(id).is_some());
-    if command.operation.as_ref().is_some_and(adds_material) && !is_repeated() {
+    if command.operation.as_ref().is_some_and(|operation| operation.has(Flag::AddsMaterial))
+        && !is_repeated()
+    {
         call.region.admit_new_material().await?;
     }
     let _turn = match &command.operation {
-        Some(operation) if is_urgent(operation) => None,
+        Some(operation) if operation.has(Flag::Urgent) => None,
         _ => call.region.throttle.changes.wait_for_turn(call.account()).await,
     };
     let applied = call.region.propose_recorded(command, call.record.as_deref()).await?;
@@ -79,32 +80,9 @@ fn apply_to_copy(view: &View, mut command: Command) -> Option<(Arc<View>, outcom
     Some((Arc::new(copy), applied.outcome.result?))
 }
 
-fn adds_material(operation: &Operation) -> bool {
-    use Operation::{AddVaultVersions, CreateKey, CreateManagedKey, ImportMaterial, RotateKey};
-    matches!(
-        operation,
-        AddVaultVersions(_) | CreateKey(_) | CreateManagedKey(_) | ImportMaterial(_) | RotateKey(_)
-    )
-}
-
 /// Waits until a strict archive has the key material of this call, or of its first attempt.
 pub async fn wait_for_archive(call: &Call<'_>) -> Result<(), Error> {
     call.region.wait_for_archive(call.log_index.load(Ordering::Relaxed)).await
-}
-
-/// Returns whether people make this change to stop the use of a key.
-fn is_urgent(operation: &Operation) -> bool {
-    use Operation::{DeleteMaterial, DisableKey, PutKeyPolicy, RemoveGrant, ScheduleKeyDeletion};
-    matches!(
-        operation,
-        DisableKey(_)
-            | RemoveGrant(_)
-            | PutKeyPolicy(_)
-            | ScheduleKeyDeletion(_)
-            | DeleteMaterial(_)
-            | Operation::SetMaterialsRetired(_)
-            | Operation::SetMinimumVersions(_)
-    )
 }
 
 /// Like [`submit`], but discards the outcome.

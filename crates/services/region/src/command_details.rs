@@ -7,33 +7,6 @@ use keystead_state_machine::proto::change_renewal::Change;
 use keystead_state_machine::proto::command::Operation;
 use keystead_types::{Incarnation, KeyId, NodeId, UnixMillis, lower_hex};
 
-/// Returns the name of the event for a command that a node proposes on its own. What happens to
-/// keys is found by `apply`, and bookkeeping has no event.
-pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
-    Some(match operation {
-        Operation::RaiseVersion(_) => "RaiseClusterVersion",
-        Operation::RotateDomainKey(_) => "RotateDomainKey",
-        Operation::AdvanceAuthority(_) => "AdvanceAuthorityRotation",
-        Operation::ChangeRenewal(op) => match op.change.as_ref()? {
-            Change::AddNodeIssuer(_) => "AddNodeIssuer",
-            Change::DropNodeIssuers(_) => "DropNodeIssuers",
-            Change::CreateOperatorIssuer(_) => "EnsureOperatorIssuer",
-            Change::SetOperatorRenewal(true) => "EnableOperatorRenewal",
-            Change::ShortenRenewalsToMs(_) => "ShortenOperatorRenewals",
-            _ => return None,
-        },
-        Operation::FollowRegionPeer(op) if op.endpoints != op.earlier_endpoints => {
-            "FollowRegionPeer"
-        }
-        Operation::UseJoinToken(_) => "UseJoinToken",
-        Operation::SetStrictArchive(_) => "SetStrictArchive",
-        Operation::ChangeSeals(_) => "AddSeal",
-        Operation::CreateAccount(_) => "CreateAccount",
-        Operation::SetConnection(_) => "SetCustomKeyStoreConnection",
-        _ => return None,
-    })
-}
-
 /// Returns what a command does, as far as the parameters of its call do not say that.
 pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
     let details = Parameters::new();

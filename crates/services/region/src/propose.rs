@@ -8,8 +8,8 @@ use keystead_crypto::random;
 use keystead_raft::{ProposeError, Unavailable};
 use keystead_state_machine::proto::{CommandAudit, Tick, command, outcome};
 use keystead_state_machine::{
-    AUDIT_VERSION, CREDENTIALS_VERSION, Command, Outcome, View, apply, key_events,
-    may_cause_key_events, required_version,
+    AUDIT_VERSION, CREDENTIALS_VERSION, Command, Flag, Outcome, View, apply, key_events,
+    required_version,
 };
 use keystead_types::{AccountId, ChangeOutcome};
 use parking_lot::MutexGuard;
@@ -31,7 +31,7 @@ impl RegionServer {
             details.into_iter().for_each(|details| record.event().set_response(details));
             return self.propose_recorded(command, Some(&record)).await;
         }
-        let name = command.operation.as_ref().and_then(command_details::event_name);
+        let name = command.operation.as_ref().and_then(command::Operation::node_event);
         let event = name.map(|name| {
             Event::of_node(name, self.name(), clock::now(), details.unwrap_or_default())
         });
@@ -86,7 +86,7 @@ impl RegionServer {
             }
             let carries = before.cluster_version() >= AUDIT_VERSION;
             let on_keys =
-                command.operation.as_ref().filter(|operation| may_cause_key_events(operation));
+                command.operation.as_ref().filter(|operation| operation.has(Flag::CausesKeyEvents));
             let unrecorded =
                 on_keys.filter(|_| !carries).map(|operation| (before, Box::new(operation.clone())));
             if carries {

@@ -3,9 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use keystead_api::Error;
-use keystead_state_machine::Command;
-use keystead_state_machine::proto::command::Operation;
 use keystead_state_machine::proto::outcome;
+use keystead_state_machine::{Command, Flag};
 
 use crate::region::{AppliedCommand, RegionServer, SharedIam};
 
@@ -39,7 +38,8 @@ impl SharedIam {
         region: &RegionServer,
         command: Command,
     ) -> Result<AppliedCommand, Error> {
-        let Some(change) = command.operation.clone().filter(changes_iam) else {
+        let Some(change) = command.operation.clone().filter(|change| change.has(Flag::ChangesIam))
+        else {
             return region.send(command).await;
         };
         let author_links = command.author_links.clone();
@@ -61,47 +61,4 @@ impl SharedIam {
         }
         Ok(applied)
     }
-}
-
-/// Whether an operation changes accounts or their IAM entities.
-fn changes_iam(operation: &Operation) -> bool {
-    matches!(
-        operation,
-        Operation::CreateAccount(_)
-            | Operation::SetAccountSuspended(_)
-            | Operation::RepeatRevocations(_)
-            | Operation::RevokeSessions(_)
-            | Operation::RevokeCredentials(_)
-            | Operation::ReadmitPerson(_)
-            | Operation::CreateUser(_)
-            | Operation::CreateGroup(_)
-            | Operation::CreateRole(_)
-            | Operation::CreateManagedPolicy(_)
-            | Operation::CreateOidcProvider(_)
-            | Operation::UpdateEntity(_)
-            | Operation::DeleteEntity(_)
-            | Operation::TagEntity(_)
-            | Operation::UntagEntity(_)
-            | Operation::PutInlinePolicy(_)
-            | Operation::DeleteInlinePolicy(_)
-            | Operation::AttachPolicy(_)
-            | Operation::DetachPolicy(_)
-            | Operation::PutPermissionsBoundary(_)
-            | Operation::DeletePermissionsBoundary(_)
-            | Operation::PutRoleBoundary(_)
-            | Operation::DeleteRoleBoundary(_)
-            | Operation::AddUserToGroup(_)
-            | Operation::RemoveUserFromGroup(_)
-            | Operation::CreatePolicyVersion(_)
-            | Operation::DeletePolicyVersion(_)
-            | Operation::SetDefaultPolicyVersion(_)
-            | Operation::CreateAccessKey(_)
-            | Operation::UpdateAccessKey(_)
-            | Operation::DeleteAccessKey(_)
-            | Operation::UpdateRole(_)
-            | Operation::UpdateAssumeRolePolicy(_)
-            | Operation::AddClientId(_)
-            | Operation::RemoveClientId(_)
-            | Operation::PutThumbprints(_)
-    )
 }

@@ -1,8 +1,7 @@
-//! The commands of the strict archive, and which commands an archive must get at once.
+//! The commands of the strict archive.
 
 use super::{OpResult, done};
-use crate::proto::command::Operation;
-use crate::proto::{self, Command, Reason, StrictArchiveRecord};
+use crate::proto::{self, Reason, StrictArchiveRecord};
 use crate::transition::Transition;
 
 pub(super) fn set_strict(next: &mut Transition<'_>, op: &proto::SetStrictArchive) -> OpResult {
@@ -22,22 +21,4 @@ pub(super) fn confirm(next: &mut Transition<'_>, op: &proto::ConfirmArchived) ->
     }
     next.release_material_through(op.through);
     Ok(done())
-}
-
-/// Whether a cluster that only uses its keys also makes such commands.
-pub(super) fn is_bookkeeping(command: &Command, operation: &Operation) -> bool {
-    match operation {
-        Operation::Tick(_) => command.audit.is_none(),
-        Operation::RecordKeyUses(_)
-        | Operation::RecordForwarded(_)
-        | Operation::CreateToken(_)
-        | Operation::RenewToken(_)
-        | Operation::AnchorAudit(_)
-        | Operation::ReleaseChanges(_)
-        | Operation::EndTrails(_)
-        | Operation::ReportDelivery(_)
-        | Operation::CountUsage(_)
-        | Operation::ConfirmArchived(_) => true,
-        _ => false,
-    }
 }

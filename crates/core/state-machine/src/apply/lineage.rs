@@ -1,9 +1,9 @@
 //! Records the lineage: the tenure of each change, and the operators' choices between histories.
 
-use super::archive::is_bookkeeping;
 use super::{OpResult, done};
 use crate::cluster_versions::LINEAGE_VERSION;
 use crate::lineage::Lineage;
+use crate::properties::{Significance, significance};
 use crate::proto::command::Operation;
 use crate::proto::{ChooseHistory, Command, Reason, Tenure};
 use crate::transition::Transition;
@@ -18,7 +18,7 @@ pub(super) fn record_change(next: &mut Transition<'_>, command: &Command, operat
     if command.tenure == 0 || next.view.cluster_version() < LINEAGE_VERSION {
         return;
     }
-    if is_upkeep(command, operation) {
+    if significance(command, operation) != Significance::Change {
         return;
     }
     let mut tenure = Tenure {
@@ -38,26 +38,6 @@ pub(super) fn record_change(next: &mut Transition<'_>, command: &Command, operat
         None => {}
     }
     next.put_last_tenure(tenure);
-}
-
-/// Whether any history would make up for the loss of the command. A cluster that was rolled back
-/// commits such commands before it finds out, and they must not look like a history of its own.
-fn is_upkeep(command: &Command, operation: &Operation) -> bool {
-    is_bookkeeping(command, operation)
-        || matches!(operation, Operation::ChangeRenewal(op) if op.switch().is_none())
-        || matches!(operation, Operation::ChangeRemovedDisks(op) if op.acknowledged.is_empty())
-        || matches!(
-            operation,
-            Operation::Tick(_)
-                | Operation::RecordMachine(_)
-                | Operation::FollowRegionPeer(_)
-                | Operation::RecordErased(_)
-                | Operation::SetStrictArchive(_)
-                | Operation::CreateAuditKeys(_)
-                | Operation::RewrapMaterials(_)
-                | Operation::ExpireMaterials(_)
-                | Operation::DeleteDueKeys(_)
-        )
 }
 
 pub(super) fn choose_history(next: &mut Transition<'_>, op: &ChooseHistory) -> OpResult {

@@ -38,7 +38,6 @@ mod tokens;
 mod trails;
 mod usage;
 mod vault_versions;
-mod versions;
 
 use execution::{
     OpResult, Refusal, customer_key_unless_stale, done, key_unless_stale, parse_key_id,
@@ -46,7 +45,7 @@ use execution::{
 };
 
 use crate::cluster_versions::{AUDIT_VERSION, CLUSTER_VERSION};
-use crate::key_events::may_cause_key_events;
+use crate::properties::{Flag, Significance, significance};
 use crate::proto::command::Operation;
 use crate::proto::{Command, Outcome, Reason};
 use crate::quotas::Quotas;
@@ -55,7 +54,6 @@ use crate::transition::Transition;
 use crate::view::View;
 
 pub use keys::preview_key;
-pub use versions::required_version;
 
 #[derive(Debug)]
 pub struct Applied {
@@ -87,7 +85,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
         return Err(unknown);
     }
     let uninitialised = (!view.is_initialised()).then(|| view.with_applied_index(index));
-    if !archive::is_bookkeeping(command, operation) {
+    if significance(command, operation) != Significance::Bookkeeping {
         view.last_change_index = index;
     }
     let mut next = Transition::new(view, index);
@@ -100,7 +98,8 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
         return Ok(Applied { outcome, changes: next.finish() });
     }
     let audited = command.audit.as_ref().filter(|_| next.view.cluster_version() >= AUDIT_VERSION);
-    let before = audited.filter(|_| may_cause_key_events(operation)).map(|_| next.view.clone());
+    let before =
+        audited.filter(|_| operation.has(Flag::CausesKeyEvents)).map(|_| next.view.clone());
     let result = execute(&mut next, command, operation);
     if result.is_ok() {
         lineage::record_change(&mut next, command, operation);

@@ -10,6 +10,7 @@ use keystead_types::UnixMillis;
 use super::{OpResult, Refusal, cluster, done};
 use crate::model::StoredCa;
 use crate::operators::is_in_shares;
+use crate::properties::Approval;
 use crate::proto::command::Operation;
 use crate::proto::{self, ApprovalRequest, Command, OperatorsRecord, Reason};
 use crate::transition::Transition;
@@ -29,24 +30,20 @@ pub(super) fn check_approval(
     operation: &Operation,
 ) -> Result<(), Refusal> {
     let operators = &next.view.operators;
-    let needs_approval = match operation {
-        Operation::SetDualControl(_) => true,
-        Operation::RevokeCredentials(_) => false,
+    let needs_approval = match operation.properties().approval {
+        Approval::Always => true,
+        Approval::Never => false,
         _ if !operators.has_dual_control() => false,
-        Operation::ChangeSeals(_)
-        | Operation::RotateRoot(_)
-        | Operation::CreateAccount(_)
-        | Operation::AddRegionPeer(_) => true,
-        Operation::ChangeRenewal(op) => op.switch() == Some(true),
-        Operation::UseJoinToken(op) => {
-            !op.token.as_ref().is_some_and(|token| operators.allows_token(&token.id))
-        }
-        // Accounts make these changes too. `break-glass` and the keys of services do so as the system.
-        Operation::CreateAccessKey(_) | Operation::PutKeyPolicy(_) => {
+        Approval::UnderDualControl => true,
+        Approval::IfByOperator => command.principal.starts_with("operator:"),
+        Approval::UnlessByAccount => {
             !command.principal.starts_with("arn:") && command.access_key_id.is_empty()
         }
-        // These are the steps of `keystead access apply`.
-        _ => command.principal.starts_with("operator:"),
+        Approval::UnlessTokenIsApproved => !matches!(
+            operation,
+            Operation::UseJoinToken(proto::UseJoinToken { token: Some(token), .. })
+                if operators.allows_token(&token.id)
+        ),
     };
     if needs_approval && !command.is_approved {
         return Err(Reason::NotApproved.into());

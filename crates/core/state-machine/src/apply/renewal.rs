@@ -1,7 +1,6 @@
 //! The commands that renew the certificates of nodes and operators. ADR 17 has the reasons.
 
 use super::{OpResult, done};
-use crate::cluster_versions::{LOCAL_ISSUERS_VERSION, RENEWAL_VERSION};
 use crate::proto::change_renewal::Change;
 use crate::proto::{
     ChangeRenewal, OperatorExpiry, OperatorRenewal, OperatorsRecord, Reason, RenewOperator,
@@ -15,15 +14,6 @@ const MAX_EXPIRIES: usize = 1000;
 const MAX_RENEWED: usize = 2048;
 /// One operator cannot take the room of the others.
 const MAX_RENEWED_PER_NAME: usize = 64;
-
-pub(super) fn required_version(op: &ChangeRenewal) -> u32 {
-    match op.change {
-        Some(Change::RecordNodeCertificate(_) | Change::DropNodeIssuers(_)) => {
-            LOCAL_ISSUERS_VERSION
-        }
-        _ => RENEWAL_VERSION,
-    }
-}
 
 pub(super) fn change(next: &mut Transition<'_>, op: &ChangeRenewal) -> OpResult {
     let mut record = next.view.operators.renewal().clone();

@@ -143,7 +143,6 @@ fn no_kind_of_row_panics_with_any_message_as_its_record() {
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// `required_version` gives the first version to a command that it does not list.
 #[test]
 fn exactly_the_commands_that_the_last_release_lacks_need_a_later_cluster_version() {
     let schema = Schema::load();

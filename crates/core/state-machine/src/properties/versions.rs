@@ -4,30 +4,17 @@ use keystead_crypto::seal::passphrase;
 use keystead_policy::{Document, Kind, NamedPrincipal};
 use keystead_types::KeySpec;
 
-use super::renewal;
-use crate::cluster_versions::{
-    ACKNOWLEDGED_GAPS_VERSION, AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CA_ROTATION_VERSION,
-    CLOCK_LEAP_VERSION, CONCURRENT_TAGS_VERSION, CREDENTIALS_VERSION, DRILL_VERSION,
-    FAILOVER_VERSION, FIRST_VERSION, FORMER_MEMBERS_VERSION, IAM_CONDITIONS_VERSION,
-    IAM_LAST_USED_VERSION, KEY_STORES_VERSION, LINEAGE_VERSION, NAMED_KEYS_VERSION,
-    OPERATORS_VERSION, PBKDF2_VERSION, PEER_ENDPOINTS_VERSION, PEOPLE_VERSION,
-    REPEATED_REVOCATIONS_VERSION, RETIRED_MATERIAL_VERSION, SALVAGE_VERSION,
-    SALVAGED_NAMES_VERSION, SETUP_VERSION, SPARING_VERSION, STORED_KEYS_VERSION,
-    STRICT_ARCHIVE_VERSION, TRAILS_VERSION, TRANSIT_VERSION, VAULT_MATERIAL_VERSION,
-};
+use crate::cluster_versions::*;
 use crate::model::aws_policies::{SECURITY_AUDIT, SECURITY_AUDIT_VERSION};
+use crate::proto::change_renewal::Change;
 use crate::proto::command::Operation;
-use crate::proto::{CreateGrant, KeyRecord, SealedRootRecord, UsageRecord};
+use crate::proto::{ChangeRenewal, CreateGrant, KeyRecord, SealedRootRecord, UsageRecord};
 
 /// Returns the cluster version that a command requires. A member with an older release would halt
-/// at the command or apply it differently. Every new command or command field must be listed here.
+/// at the command or apply it differently. Every new field of a released command needs a case here.
 pub fn required_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,
-        Operation::ChangeStoredKeys(_)
-        | Operation::EraseDueStoredKeys(_)
-        | Operation::AddKmipClient(_)
-        | Operation::RemoveKmipClient(_) => STORED_KEYS_VERSION,
         Operation::SalvageKey(op) if !op.renamed.is_empty() || !op.name_counts.is_empty() => {
             SALVAGED_NAMES_VERSION
         }
@@ -37,58 +24,27 @@ pub fn required_version(operation: &Operation) -> u32 {
             PEOPLE_VERSION
         }
         Operation::RevokeCredentials(op) if !op.kept.is_empty() => SPARING_VERSION,
-        _ if needs_transit_version(operation) => TRANSIT_VERSION,
-        Operation::ConfirmTime(_) | Operation::ResetTime(_) => CLOCK_LEAP_VERSION,
-        Operation::SetMaterialsRetired(_) => RETIRED_MATERIAL_VERSION,
+        _ if has_transit_fields(operation) => TRANSIT_VERSION,
         Operation::SalvageKey(op) if op.key.iter().any(has_retired_material) => {
             RETIRED_MATERIAL_VERSION
-        }
-        Operation::SalvageKey(_) => SALVAGE_VERSION,
-        Operation::RepeatRevocations(_) | Operation::ChangeRevocationAdvice(_) => {
-            REPEATED_REVOCATIONS_VERSION
-        }
-        Operation::SetStrictArchive(_) | Operation::ConfirmArchived(_) => STRICT_ARCHIVE_VERSION,
-        Operation::EndTrails(_) | Operation::ReportDelivery(_) | Operation::CountUsage(_) => {
-            TRAILS_VERSION
         }
         Operation::AnchorAudit(op) if op.trail.is_some() => TRAILS_VERSION,
         Operation::RevokeSessions(op) if op.chained => TRAILS_VERSION,
         Operation::CreateKey(op) if !op.alias.is_empty() => NAMED_KEYS_VERSION,
-        Operation::AddVaultVersions(_) => VAULT_MATERIAL_VERSION,
-        Operation::ChangeRemovedDisks(_) => FORMER_MEMBERS_VERSION,
-        Operation::RecordDrill(_) => DRILL_VERSION,
-        Operation::FollowRegionPeer(_) => PEER_ENDPOINTS_VERSION,
         Operation::RecordMachine(op)
             if op.machine.iter().any(|machine| machine.region_port != 0) =>
         {
             PEER_ENDPOINTS_VERSION
         }
-        Operation::RecordMachine(_) | Operation::AcceptSettings(_) => SETUP_VERSION,
-        Operation::AcknowledgeGap(_) => ACKNOWLEDGED_GAPS_VERSION,
-        Operation::ChooseHistory(_) => LINEAGE_VERSION,
-        Operation::SetOperatorExcluded(_)
-        | Operation::SetDualControl(_)
-        | Operation::RequestApproval(_)
-        | Operation::Approve(_)
-        | Operation::UseApproval(_)
-        | Operation::CancelApproval(_) => OPERATORS_VERSION,
-        Operation::ChangeRenewal(op) => renewal::required_version(op),
-        Operation::RevokeCredentials(_) | Operation::ReadmitPerson(_) => CREDENTIALS_VERSION,
+        Operation::ChangeRenewal(ChangeRenewal {
+            change: Some(Change::RecordNodeCertificate(_) | Change::DropNodeIssuers(_)),
+        }) => LOCAL_ISSUERS_VERSION,
         Operation::RecordKeyUses(op)
             if op.identities.iter().any(|used| used.certificate.is_some()) =>
         {
             CREDENTIALS_VERSION
         }
-        Operation::FailOver(_) => FAILOVER_VERSION,
-        Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,
-        Operation::CreateKeyStore(_)
-        | Operation::UpdateKeyStore(_)
-        | Operation::DeleteKeyStore(_)
-        | Operation::SetConnection(_) => KEY_STORES_VERSION,
-        Operation::CreateAuditKeys(_)
-        | Operation::AnchorAudit(_)
-        | Operation::ReleaseChanges(_) => AUDIT_VERSION,
         Operation::TagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
         Operation::UntagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
         Operation::ChangeSeals(op) if op.add.iter().any(uses_pbkdf2) => PBKDF2_VERSION,
@@ -106,19 +62,13 @@ pub fn required_version(operation: &Operation) -> u32 {
             Some((kind, text)) if Document::is_rejected_by_version8(kind, text) => {
                 AWS_POLICY_RULES_VERSION
             }
-            _ => FIRST_VERSION,
+            _ => operation.properties().first_version,
         },
     }
 }
 
-fn needs_transit_version(operation: &Operation) -> bool {
+fn has_transit_fields(operation: &Operation) -> bool {
     match operation {
-        Operation::CreateToken(_)
-        | Operation::RenewToken(_)
-        | Operation::RevokeToken(_)
-        | Operation::PutMount(_)
-        | Operation::RemoveMount(_)
-        | Operation::SetMinimumVersions(_) => true,
         Operation::CreateKey(op) => op.traits.is_some() || op.rotation_days > 0,
         Operation::AddVaultVersions(op) => op.traits.is_some(),
         Operation::EnableKeyRotation(op) => op.has_transit_limits,
