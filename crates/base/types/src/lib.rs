@@ -10,6 +10,7 @@ mod change_outcome;
 mod credential;
 mod iam;
 mod ids;
+pub mod json_operation;
 pub mod kv_limits;
 mod network;
 mod oidc;
@@ -37,6 +38,7 @@ pub use ids::{
     AccessKeyId, AccountId, AliasName, ClusterId, GrantId, Incarnation, InvalidIdentifier, KeyId,
     MaterialId, NodeId, Region, RequestId, lower_hex,
 };
+pub use json_operation::JsonOperation;
 pub use network::IpNetwork;
 pub use oidc::{Issuer, OidcProviderArn};
 pub use person::{Person, PersonChoice};

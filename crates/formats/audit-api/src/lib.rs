@@ -8,6 +8,8 @@ mod messages;
 mod person;
 mod usage;
 
+use keystead_types::json_operation::JsonService;
+
 pub use filter::Filter;
 pub use keystead_audit_store::Caller;
 pub use messages::{
@@ -17,5 +19,14 @@ pub use messages::{
 pub use person::{Directory, SelectedPeople};
 pub use usage::{Counted, Usage};
 
-/// What stands before the operation in the header `x-amz-target` of CloudTrail's API.
-pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
+/// The part of CloudTrail's API that reads the trail.
+pub const SERVICE: JsonService = JsonService {
+    target_prefix: "CloudTrail_20131101.",
+    signing_name: "cloudtrail",
+    event_source: "cloudtrail.amazonaws.com",
+};
+
+/// Returns the header `x-amz-target` that sends a [`Request`] with an account's credentials.
+pub fn search_target() -> String {
+    format!("{}{SEARCH_OPERATION}", SERVICE.target_prefix)
+}

@@ -5,37 +5,25 @@
 
 use std::fmt;
 
-use serde::de::DeserializeOwned;
+use keystead_types::json_operation::JsonService;
+use keystead_types::json_operations;
 use serde::{Deserialize, Serialize};
 
 use crate::messages;
 
-pub const TARGET_PREFIX: &str = "KeysteadCredentials.";
-pub const EVENT_SOURCE: &str = "credentials.keystead";
+pub const SERVICE: JsonService = JsonService {
+    target_prefix: "KeysteadCredentials.",
+    signing_name: "kms",
+    event_source: "credentials.keystead",
+};
 
-/// The input of an operation.
-pub trait Operation: Serialize + DeserializeOwned {
-    const NAME: &'static str;
-    const IS_CHANGE: bool;
-    type Output: Serialize + DeserializeOwned;
-}
-
-macro_rules! operations {
-    ($($input:ident -> $output:ty, is_change: $is_change:literal;)*) => {$(
-        impl Operation for $input {
-            const NAME: &'static str = stringify!($input);
-            const IS_CHANGE: bool = $is_change;
-            type Output = $output;
-        }
-    )*};
-}
-
-operations! {
-    ListCredentials -> CredentialPage, is_change: false;
-    ListPeople -> PeoplePage, is_change: false;
-    PreviewRevocation -> Revocation, is_change: false;
-    RevokeCredentials -> Revocation, is_change: true;
-    ReadmitPerson -> Readmission, is_change: true;
+json_operations! {
+    pub const OPERATIONS of SERVICE;
+    ListCredentials -> CredentialPage: Read;
+    ListPeople -> PeoplePage: Read;
+    PreviewRevocation -> Revocation: Check;
+    RevokeCredentials -> Revocation: Change;
+    ReadmitPerson -> Readmission: Change;
 }
 
 messages! {

@@ -137,11 +137,6 @@ crate::messages! {
     }
 }
 
-impl crate::Operation for RehearseKey {
-    const NAME: &'static str = "RehearseKey";
-    type Output = Rehearsed;
-}
-
 crate::messages! {
     /// Asks whether the caller could set up a key with these calls of KMS. It changes nothing.
     pub struct RehearseKey {

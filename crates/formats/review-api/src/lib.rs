@@ -12,55 +12,50 @@ mod principals;
 pub mod sign_in;
 pub mod stored_keys;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use keystead_types::json_operation::JsonService;
+use keystead_types::json_operations;
 
 pub use access::*;
 pub use health::*;
 pub use inventory::*;
 pub use keys::*;
 pub use principals::*;
+use sign_in::{AssumableRoles, ListRolesForWebIdentity};
 use stored_keys::{KmipCertificates, ListKmipCertificates, ListStoredKeys, StoredKeyPage};
 
-/// The service's name in signatures and IAM actions.
-pub const SERVICE: &str = "keystead";
-pub const TARGET_PREFIX: &str = "Keystead.";
-pub const EVENT_SOURCE: &str = "review.keystead";
+pub const SERVICE: JsonService = JsonService {
+    target_prefix: "Keystead.",
+    signing_name: "keystead",
+    event_source: "review.keystead",
+};
 /// With this header, a request changes a key policy or an inline policy only if it has this version.
 pub const IF_POLICY_HEADER: &str = "x-keystead-if-policy";
 
-/// The input of an operation.
-pub trait Operation: Serialize + DeserializeOwned {
-    const NAME: &'static str;
-    type Output: Serialize + DeserializeOwned;
+json_operations! {
+    /// The reviews, which operators can ask for too.
+    pub const OPERATIONS of SERVICE;
+    GetCaller -> Caller: Read;
+    SearchKeys -> KeyPage: Read;
+    GetKeyDetails -> FoundKey: Read;
+    ListKeyAccess -> KeyAccess: LongRead;
+    ExplainAccess -> Explanation: LongRead;
+    PreviewKeyPolicy -> Preview: LongRead;
+    PreviewKeyChange -> Preview: LongRead;
+    ListPrincipals -> Principals: Read;
+    ListReachableKeys -> ReachableKeys: LongRead;
+    ListInventory -> InventoryPage: LongRead;
+    ListUnusedAccess -> UnusedAccessPage: LongRead;
+    GetNodeHealth -> NodeHealth: Read;
+    GetClusterHealth -> serde_json::Value: Read;
+    ListStoredKeys -> StoredKeyPage: Read;
+    ListKmipCertificates -> KmipCertificates: Read;
 }
 
-macro_rules! operations {
-    ($($input:ident -> $output:ty,)*) => {
-        $(impl Operation for $input {
-            const NAME: &'static str = stringify!($input);
-            type Output = $output;
-        })*
-        pub const OPERATIONS: &[&str] = &[$(stringify!($input)),*];
-    };
-}
-
-operations! {
-    GetCaller -> Caller,
-    SearchKeys -> KeyPage,
-    GetKeyDetails -> FoundKey,
-    ListKeyAccess -> KeyAccess,
-    ExplainAccess -> Explanation,
-    PreviewKeyPolicy -> Preview,
-    PreviewKeyChange -> Preview,
-    ListPrincipals -> Principals,
-    ListReachableKeys -> ReachableKeys,
-    ListInventory -> InventoryPage,
-    ListUnusedAccess -> UnusedAccessPage,
-    GetNodeHealth -> NodeHealth,
-    GetClusterHealth -> serde_json::Value,
-    ListStoredKeys -> StoredKeyPage,
-    ListKmipCertificates -> KmipCertificates,
+json_operations! {
+    /// The operations that have a caller or rights of another kind.
+    pub const SPECIAL_OPERATIONS of SERVICE;
+    RehearseKey -> Rehearsed: Read;
+    ListRolesForWebIdentity -> AssumableRoles: Read;
 }
 
 /// The IAM actions of the operations that reveal more than AWS's API.

@@ -3,8 +3,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Operation;
-
 /// The name of the tag on the roles that `keystead provider connect` has made. It gives no right.
 pub const CONNECTED_ROLE_TAG: &str = "keystead:connected";
 
@@ -16,11 +14,6 @@ pub struct ListRolesForWebIdentity {
     pub web_identity_token: String,
     /// The name with which the caller will ask for a session, because trust policies can test it.
     pub role_session_name: String,
-}
-
-impl Operation for ListRolesForWebIdentity {
-    const NAME: &'static str = "ListRolesForWebIdentity";
-    type Output = AssumableRoles;
 }
 
 crate::messages! {

@@ -1,12 +1,17 @@
 //! Stored keys and the certificates of KMIP clients: the lists, and the changes that commands make.
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use keystead_types::json_operation::JsonService;
+use keystead_types::json_operations;
+use serde_json::Value;
 
 use crate::messages;
 
 /// The changes are no part of the review API. They are signed for the service `kms`, because some call it.
-pub const CHANGE_TARGET_PREFIX: &str = "KeysteadStoredKeys.";
+pub const CHANGE_SERVICE: JsonService = JsonService {
+    target_prefix: "KeysteadStoredKeys.",
+    signing_name: "kms",
+    event_source: "stored-keys.keystead",
+};
 
 messages! {
     pub struct ListStoredKeys {
@@ -56,9 +61,15 @@ messages! {
     }
 }
 
-/// The input of a change.
-pub trait Change: Serialize + DeserializeOwned {
-    const NAME: &'static str;
+json_operations! {
+    pub const CHANGES of CHANGE_SERVICE;
+    EnrolKmipCertificate -> Value: Change;
+    RemoveKmipCertificate -> Value: Change;
+    CreateKvMount -> Value: Change;
+    CheckKvMount -> Value: Check;
+    DestroyStoredKey -> Value: Change;
+    RestoreStoredKey -> Value: Change;
+    ImportStoredKey -> Value: Change;
 }
 
 /// Defines the inputs of changes. All their members are texts.
@@ -69,10 +80,6 @@ macro_rules! changes {
         #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
         pub struct $name {
             $($(#[$member_doc])* pub $member: String,)*
-        }
-
-        impl Change for $name {
-            const NAME: &'static str = stringify!($name);
         }
     )*};
 }

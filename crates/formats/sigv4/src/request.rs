@@ -72,10 +72,7 @@ impl ReceivedRequest {
 }
 
 /// Returns the first value of a header, if it is ASCII.
-pub fn header_text(
-    headers: &HeaderMap,
-    name: impl http::header::AsHeaderName,
-) -> Option<&str> {
+pub fn header_text(headers: &HeaderMap, name: impl http::header::AsHeaderName) -> Option<&str> {
     header_value_text(headers.get(name)?)
 }
 

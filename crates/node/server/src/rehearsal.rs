@@ -1,21 +1,21 @@
 //! RehearseKey: says whether the calls that set up a key would fail. It needs the rights of these calls.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{Event, Parameters};
-use keystead_auth::authenticate::authenticate;
 use keystead_auth::caller::Caller;
 use keystead_auth::context::RequestContext;
-use keystead_auth::json_service::{self, Fault};
-use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_auth::json_service::{self, Fault, Responder};
+use keystead_auth::pipeline::{Failure, Reply};
 use keystead_kms::rehearsal::Rehearsal;
 use keystead_policy::{Document, Kind, NamedPrincipal};
-use keystead_region::throttle::Class;
-use keystead_review_api::{self as api, Operation, Refusal, RehearseKey, Rehearsed};
+use keystead_review_api::{Refusal, RehearseKey, Rehearsed};
 use keystead_state_machine::View;
+use keystead_types::JsonOperation;
 
 use crate::served_region::ServedRegion;
 
@@ -30,10 +30,8 @@ impl ServedRegion {
         body: Bytes,
     ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
         Box::pin(async move {
-            let event =
-                request.audit_event(api::EVENT_SOURCE, RehearseKey::NAME, self.server.name());
             let handler = Handler { served: self, request, body };
-            pipeline::run(&handler, &self.server, &self.audit, request, event).await
+            self.json_request(request).read(RehearseKey::DECLARATION, &handler).await
         })
     }
 }
@@ -44,16 +42,18 @@ struct Handler<'a> {
     body: Bytes,
 }
 
-impl RequestHandler for Handler<'_> {
-    type Response = Bytes;
-    type Fault = Fault;
+impl Responder for Handler<'_> {
+    const RUNS_OTHER_REQUESTS: bool = true;
 
-    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        Ok(Some(authenticate(self.request, &self.served.server, view, api::SERVICE)?))
-    }
-
-    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
-        let (mut rehearsal, input) = self.begin(attempt)?;
+    async fn respond(
+        &self,
+        view: Arc<View>,
+        caller: Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Failure<Fault>> {
+        let input = self.decode()?;
+        let mut rehearsal =
+            Rehearsal { kms: &self.served.kms, request: self.request, caller, view };
         let key_id = &input.key_id[..input.key_id.floor_char_boundary(MAX_RECORDED_BYTES)];
         event.set_parameters(Parameters::new().text_if_any("keyId", key_id));
         let most = self.served.server.settings.quotas.resources.keys_per_account;
@@ -79,19 +79,14 @@ impl RequestHandler for Handler<'_> {
 }
 
 impl Handler<'_> {
-    fn begin(
-        &self,
-        Attempt { view, caller, .. }: Attempt,
-    ) -> Result<(Rehearsal<'_>, RehearseKey), Fault> {
-        let caller = caller.ok_or_else(messages::internal)?;
-        self.served.server.throttle.charge_quota(caller.principal.account(), Class::Lists)?;
+    fn decode(&self) -> Result<RehearseKey, Fault> {
         let input: RehearseKey =
             json_service::decode_request(self.request, &self.body, MAX_BODY_KIB)?;
         if input.changes.len() > MAX_CHANGES {
             let text = format!("A rehearsal has at most {MAX_CHANGES} changes.");
             return Err(Fault::new("ValidationException", text));
         }
-        Ok((Rehearsal { kms: &self.served.kms, request: self.request, caller, view }, input))
+        Ok(input)
     }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use keystead_audit::AuditTrail;
+use keystead_auth::context::RequestContext;
+use keystead_auth::json_service::JsonRequest;
 use keystead_background::{Job, TaskHandle, idle};
 use keystead_backups::maintenance::MaintenanceSettings;
 use keystead_backups::{archive, drill, scheduled};
@@ -50,6 +52,10 @@ pub struct ServedRegion {
 }
 
 impl ServedRegion {
+    pub(crate) fn json_request<'a>(&'a self, context: &'a RequestContext) -> JsonRequest<'a> {
+        JsonRequest { region: &self.server, audit: &self.audit, context }
+    }
+
     pub fn new(
         mut server: RegionServer,
         audit: Arc<AuditTrail>,

@@ -12,19 +12,18 @@ use keystead_auth::conditions::{ConditionInputs, RequestSource};
 use keystead_auth::context::RequestContext;
 use keystead_auth::json_service::{self, Fault};
 use keystead_auth::pipeline;
-use keystead_auth::planned_request::{Plan, PlannedRequest};
+use keystead_auth::planned_request::Plan;
 use keystead_auth::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_kmip::import::{self, Imported};
 use keystead_kmip_wire::ttlv::Item;
 use keystead_net::pinned_certificates;
 use keystead_policy::{Action, action};
-use keystead_region::throttle::Class;
-use keystead_review_api::stored_keys::{self as api, Change};
+use keystead_review_api::stored_keys::{self as api};
 use keystead_state_machine::proto::{self, ChangeStoredKeys, StoredKeyUpdate};
 use keystead_state_machine::{Role, View};
-use keystead_stored_keys::{EVENT_SOURCE, Scope, Step, action, update_of};
+use keystead_stored_keys::{Scope, Step, action, update_of};
 use keystead_transit::Mounts;
-use keystead_types::{AccountId, KeyArn, KeyId, KeySpec, lower_hex};
+use keystead_types::{AccountId, JsonOperation, KeyArn, KeyId, KeySpec, lower_hex};
 use serde_json::{Value, json};
 
 use crate::served_region::ServedRegion;
@@ -57,20 +56,17 @@ impl StoredKeysApi<'_> {
                 self.set_destroyed(&key_arn, &id, false).await?
             }
             api::ImportStoredKey::NAME => self.import(self.decode(body).await?).await?,
-            _ => {
-                let fault = Fault::new("UnknownOperationException", "There is no such operation.");
-                return Err(self.reject(fault).await);
-            }
+            _ => return Err(self.reject(Fault::unknown_operation()).await),
         };
         Ok(output.to_string().into())
     }
 
-    async fn decode<C: Change>(&self, body: &[u8]) -> Result<C, Fault> {
+    async fn decode<C: JsonOperation>(&self, body: &[u8]) -> Result<C, Fault> {
         if self.context.wire == Wire::Cbor
             && !pipeline::is_authentic(&self.served.server, self.context, "kms").await
         {
             // The pipeline names the cause and records it. If that has passed, the client retries.
-            let refused = self.change(C::NAME, &|_, _, _| Err(messages::internal())).await;
+            let refused = self.change::<C>(&|_, _, _| Err(messages::internal())).await;
             return Err(refused.err().unwrap_or_else(messages::internal).into());
         }
         match json_service::decode_request(self.context, body, MAX_BODY_KIB) {
@@ -80,20 +76,12 @@ impl StoredKeysApi<'_> {
     }
 
     async fn reject(&self, fault: Fault) -> Fault {
-        let event = self.context.audit_event(EVENT_SOURCE, "Unknown", self.served.server.name());
-        pipeline::reject(&self.served.audit, self.context, event, fault).await
+        self.served.json_request(self.context).reject(&api::CHANGE_SERVICE, fault).await
     }
 
-    /// Runs a change that concerns the caller's whole account.
-    async fn change(
-        &self,
-        name: &'static str,
-        plan: Plan<'_, Value, Error>,
-    ) -> Result<Value, Error> {
-        let (region, audit, context) = (&*self.served.server, &*self.served.audit, self.context);
-        let (source, quota) = (EVENT_SOURCE, Class::Iam);
-        let is_read_only = name == api::CheckKvMount::NAME;
-        PlannedRequest { region, audit, context, source, name, quota, is_read_only }.run(plan).await
+    /// Runs an operation that concerns the caller's whole account.
+    async fn change<O: JsonOperation>(&self, plan: Plan<'_, Value, Error>) -> Result<Value, Error> {
+        self.served.json_request(self.context).planned(O::DECLARATION).run(plan).await
     }
 
     async fn enrol(&self, input: api::EnrolKmipCertificate) -> Result<Value, Error> {
@@ -126,7 +114,7 @@ impl StoredKeysApi<'_> {
             let output = json!({ "Fingerprint": fingerprint, "IsServed": is_served });
             Ok((Some(proto::AddKmipClient { client: Some(client) }.into()), output))
         };
-        self.change(api::EnrolKmipCertificate::NAME, plan).await
+        self.change::<api::EnrolKmipCertificate>(plan).await
     }
 
     async fn remove(&self, input: api::RemoveKmipCertificate) -> Result<Value, Error> {
@@ -145,7 +133,7 @@ impl StoredKeysApi<'_> {
             let removal = proto::RemoveKmipClient { account: account.number(), fingerprint };
             Ok((Some(removal.into()), json!({})))
         };
-        self.change(api::RemoveKmipCertificate::NAME, plan).await
+        self.change::<api::RemoveKmipCertificate>(plan).await
     }
 
     /// Changes nothing if the mount exists with this key, so that it can get a new user.
@@ -164,7 +152,7 @@ impl StoredKeysApi<'_> {
             let put = is_new.then(|| proto::PutMount { mount, previous: None }.into());
             Ok((put, json!({ "IsNew": is_new })))
         };
-        self.change(api::CreateKvMount::NAME, plan).await
+        self.change::<api::CreateKvMount>(plan).await
     }
 
     async fn check_mount(&self, input: api::CheckKvMount) -> Result<Value, Error> {
@@ -178,7 +166,7 @@ impl StoredKeysApi<'_> {
             event.set_parameters(Parameters::new().text_if_any("mount", &input.name));
             Ok((None, json!({ "IsNew": is_new })))
         };
-        self.change(api::CheckKvMount::NAME, plan).await
+        self.change::<api::CheckKvMount>(plan).await
     }
 
     fn manageable_mounts(

@@ -7,11 +7,12 @@ use futures::future::BoxFuture;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
 use keystead_audit_api::client::Transport;
-use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
+use keystead_audit_api::{Request, search_target};
 use keystead_aws_client::{Client, error_code};
 use keystead_crypto::digest::sha256;
-use keystead_review_api::credentials::{self, CredentialPage, ListCredentials};
-use keystead_review_api::{self as api, Operation};
+use keystead_review_api::credentials::{CredentialPage, ListCredentials};
+use keystead_review_api::{self as api};
+use keystead_types::JsonOperation;
 use keystead_types::lower_hex;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -99,14 +100,16 @@ impl Backend {
         Self { account: Some(AccountAccess::fixed(client.clone())), operator: None }
     }
 
-    pub async fn review<O: Operation>(&self, input: &O) -> Result<O::Output> {
+    pub async fn review<O: JsonOperation>(&self, input: &O) -> Result<O::Output> {
         let Some(account) = &self.account else { return self.review_as_operator(input).await };
-        let target = format!("{}{}", api::TARGET_PREFIX, O::NAME);
-        let output = account.call(api::SERVICE, &target, &serde_json::to_value(input)?, None).await;
+        let target = O::DECLARATION.target();
+        let output = account
+            .call(O::DECLARATION.service.signing_name, &target, &serde_json::to_value(input)?, None)
+            .await;
         Ok(serde_json::from_value(output.map_err(explain_old_node)?)?)
     }
 
-    pub async fn review_as_operator<O: Operation>(&self, input: &O) -> Result<O::Output> {
+    pub async fn review_as_operator<O: JsonOperation>(&self, input: &O) -> Result<O::Output> {
         let (mut admin, operator) = self.admin().await?;
         let request = operator.request(O::NAME, serde_json::to_vec(input)?);
         Ok(serde_json::from_slice(&admin.review(request).await?.json)?)
@@ -139,9 +142,9 @@ impl Backend {
     }
 
     pub async fn credentials(&self, input: &ListCredentials) -> Result<CredentialPage> {
-        let name = <ListCredentials as credentials::Operation>::NAME;
+        let name = ListCredentials::NAME;
         if let Some(account) = &self.account {
-            let target = format!("{}{name}", credentials::TARGET_PREFIX);
+            let target = ListCredentials::DECLARATION.target();
             let output = account.call("kms", &target, &serde_json::to_value(input)?, None).await;
             return Ok(serde_json::from_value(output.map_err(explain_old_node)?)?);
         }
@@ -184,7 +187,7 @@ pub struct ClusterTrail<'a>(pub &'a Backend);
 impl Transport for AccountTrail<'_> {
     async fn send(&mut self, request: &Request) -> Result<Value> {
         if let Some(account) = &self.0.account {
-            let target = format!("{TARGET_PREFIX}{SEARCH_OPERATION}");
+            let target = search_target();
             return account
                 .call("cloudtrail", &target, &serde_json::to_value(request)?, None)
                 .await;

@@ -1,7 +1,8 @@
 //! The preview of a change of access, as the console and `keystead key` show it.
 
 use anyhow::Result;
-use keystead_review_api::{self as api, AccessChange, Difference, Operation};
+use keystead_review_api::{self as api, AccessChange, Difference};
+use keystead_types::JsonOperation;
 
 use crate::backend::Backend;
 use crate::pager::Pager;
@@ -206,7 +207,7 @@ impl Preview {
     }
 }
 
-async fn read_pages<O: Operation<Output = api::Preview>>(
+async fn read_pages<O: JsonOperation<Output = api::Preview>>(
     backend: &Backend,
     max_pages: usize,
     page: impl Fn(String) -> O,

@@ -2,15 +2,14 @@
 
 use anyhow::Result;
 use keystead_aws_client::{Client, error_code};
-use keystead_review_api::Operation;
-use keystead_review_api::stored_keys::{CHANGE_TARGET_PREFIX, Change};
+use keystead_types::JsonOperation;
 use serde_json::Value;
 
 use crate::backend::Backend;
 use crate::kms::Kms;
 
-pub async fn change<C: Change>(client: &Client, input: &C) -> Result<Value> {
-    let target = format!("{CHANGE_TARGET_PREFIX}{}", C::NAME);
+pub async fn change<C: JsonOperation<Output = Value>>(client: &Client, input: &C) -> Result<Value> {
+    let target = C::DECLARATION.target();
     match client.call_service("kms", &target, &serde_json::to_value(input)?).await {
         Err(error) if error_code(&error) == Some("UnknownOperationException") => {
             Err(error.context("this needs a node of a later release of Keystead"))
@@ -19,7 +18,7 @@ pub async fn change<C: Change>(client: &Client, input: &C) -> Result<Value> {
     }
 }
 
-pub async fn list<O: Operation>(client: &Client, input: &O) -> Result<O::Output> {
+pub async fn list<O: JsonOperation>(client: &Client, input: &O) -> Result<O::Output> {
     Backend::of_client(client).review(input).await
 }
 

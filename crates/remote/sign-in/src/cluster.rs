@@ -8,9 +8,9 @@ use keystead_aws_client::sts::RoleToAssume;
 use keystead_aws_client::{
     Client, Credentials, Route, ServiceError, call_unsigned, error_code, now,
 };
-use keystead_review_api::credentials::{self, RevokeCredentials};
+use keystead_review_api::credentials::RevokeCredentials;
 use keystead_review_api::sign_in::{AssumableRoles, ListRolesForWebIdentity, SignInRefusal};
-use keystead_review_api::{Operation, TARGET_PREFIX};
+use keystead_types::JsonOperation;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::json;
 
@@ -50,7 +50,7 @@ impl Cluster {
             web_identity_token: token.expose().to_owned(),
             role_session_name: session_name.to_owned(),
         });
-        let target = format!("{TARGET_PREFIX}{}", ListRolesForWebIdentity::NAME);
+        let target = ListRolesForWebIdentity::DECLARATION.target();
         let call = || call_unsigned(&self.route, &self.endpoint, &target, &input);
         let output = patiently(call).await.map_err(|error| explain(&error, token))?;
         let roles: AssumableRoles = serde_json::from_value(output)
@@ -88,9 +88,8 @@ impl Cluster {
         let id = Some(credentials.access_key_id.clone());
         let input =
             json!(RevokeCredentials { id, with_sessions: true, ..RevokeCredentials::default() });
-        let name = <RevokeCredentials as credentials::Operation>::NAME;
-        let (client, target) =
-            (self.client(region, credentials), format!("{}{name}", credentials::TARGET_PREFIX));
+        let client = self.client(region, credentials);
+        let target = RevokeCredentials::DECLARATION.target();
         match patiently(|| client.call_service("kms", &target, &input)).await {
             Err(error) if Self::is_too_old(&error) => Err(error.context(
                 "until all nodes run 0.6.0, only `keystead account revoke-sessions --role` ends a session",

@@ -1,27 +1,123 @@
-//! What the small services in the protocol AWS JSON share: CloudTrail, the tagging API and the review API.
+//! What the small services in the protocol AWS JSON share: decoding, errors and the steps of a read.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_api::cbor::{self, CborError, Schema};
 use keystead_api::{Error, Wire, messages};
-use keystead_audit::Event;
+use keystead_audit::{AuditTrail, Event};
 use keystead_policy::Action;
 use keystead_region::region::RegionServer;
+use keystead_region::throttle::Class;
 use keystead_state_machine::View;
+use keystead_types::json_operation::{Declaration, JsonService, Work};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use crate::authenticate::authenticate;
 use crate::authorise::Authoriser;
 use crate::caller::Caller;
 use crate::conditions::{ConditionInputs, RequestSource};
 use crate::context::RequestContext;
-use crate::pipeline::ServiceError;
+use crate::pipeline::{self, Attempt, Failure, Reply, RequestHandler, ServiceError};
+use crate::planned_request::PlannedRequest;
 use crate::resource::Resource;
 
 const DENIAL: &str = "AccessDeniedException";
 const MAX_WORD_BYTES: usize = 64;
 const MAX_MESSAGE_BYTES: usize = 400;
+
+/// A request to one of the services, with what the pipeline needs for it.
+#[derive(Clone, Copy)]
+pub struct JsonRequest<'a> {
+    pub region: &'a RegionServer,
+    pub audit: &'a AuditTrail,
+    pub context: &'a RequestContext,
+}
+
+/// Decodes, authorises and answers a read, once its caller is known and within its quota.
+pub trait Responder: Sync {
+    /// Whether the read only runs other requests. Each of those then counts as a concurrent request
+    /// of the account, and the read itself does not.
+    const RUNS_OTHER_REQUESTS: bool = false;
+
+    fn respond(
+        &self,
+        view: Arc<View>,
+        caller: Caller,
+        event: &mut Event,
+    ) -> impl Future<Output = Result<Bytes, Failure<Fault>>> + Send;
+}
+
+impl<'a> JsonRequest<'a> {
+    /// Authenticates, throttles, executes and audits an operation that changes nothing.
+    pub async fn read(
+        self,
+        operation: Declaration,
+        responder: &impl Responder,
+    ) -> Reply<Bytes, Fault> {
+        let event = self.audit_event(operation.service, operation.name);
+        let handler = Read { request: self, operation, responder };
+        pipeline::run(&handler, self.region, self.audit, self.context, event).await
+    }
+
+    /// Prepares an operation that may propose a command.
+    pub fn planned(self, operation: Declaration) -> PlannedRequest<'a> {
+        PlannedRequest {
+            region: self.region,
+            audit: self.audit,
+            context: self.context,
+            source: operation.service.event_source,
+            name: operation.name,
+            quota: quota_for(operation.work),
+            is_read_only: !operation.is_change(),
+        }
+    }
+
+    /// Records a request that no operation gets, and returns what to answer.
+    pub async fn reject(self, service: &JsonService, fault: Fault) -> Fault {
+        pipeline::reject(self.audit, self.context, self.audit_event(service, "Unknown"), fault)
+            .await
+    }
+
+    pub fn audit_event(self, service: &JsonService, name: &'static str) -> Box<Event> {
+        self.context.audit_event(service.event_source, name, self.region.name())
+    }
+}
+
+fn quota_for(work: Work) -> Class {
+    match work {
+        Work::Read | Work::LongRead => Class::Lists,
+        Work::Check | Work::Change => Class::Iam,
+    }
+}
+
+struct Read<'a, R> {
+    request: JsonRequest<'a>,
+    operation: Declaration,
+    responder: &'a R,
+}
+
+impl<R: Responder> RequestHandler for Read<'_, R> {
+    type Response = Bytes;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        let JsonRequest { region, context, .. } = self.request;
+        Ok(Some(authenticate(context, region, view, self.operation.service.signing_name)?))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
+        let caller = attempt.caller.ok_or_else(|| Fault::from(messages::internal()))?;
+        let account = caller.principal.account();
+        let throttle = &self.request.region.throttle;
+        throttle.charge_quota(account, quota_for(self.operation.work)).map_err(Fault::from)?;
+        let admitted = (!R::RUNS_OTHER_REQUESTS).then(|| throttle.admit(account));
+        let _admitted = admitted.transpose().map_err(Fault::from)?;
+        self.responder.respond(attempt.view, caller, event).await
+    }
+}
 
 /// Like [`decode`], for a body that may be CBOR.
 pub fn decode_request<T: DeserializeOwned>(
@@ -119,6 +215,10 @@ impl Fault {
     /// Returns a denial with a more precise code. The audit trail has it as `AccessDenied`.
     pub fn denial(code: &'static str, message: impl Into<String>) -> Self {
         Self { is_denial: true, ..Self::new(code, message) }
+    }
+
+    pub fn unknown_operation() -> Self {
+        Self::new("UnknownOperationException", "There is no such operation.")
     }
 
     pub fn message(&self) -> &str {

@@ -1,29 +1,36 @@
 //! GetResources of the Resource Groups Tagging API: finds the keys of an account by their tags.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use keystead_api::messages;
 use keystead_audit::{Event, Parameters};
-use keystead_auth::authenticate::authenticate;
 use keystead_auth::caller::Caller;
 use keystead_auth::context::RequestContext;
-use keystead_auth::json_service::{self, Fault};
-use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_auth::json_service::{self, Fault, JsonRequest, Responder};
+use keystead_auth::pipeline::{Failure, Reply};
 use keystead_policy::action;
 use keystead_region::paging::Paginator;
-use keystead_region::throttle::Class;
 use keystead_state_machine::{Key, View};
-use keystead_types::{AccountId, KeyArn, KeyId};
+use keystead_types::json_operation::{Declaration, JsonService};
+use keystead_types::{AccountId, JsonOperation, KeyArn, KeyId, json_operations};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::service::Kms;
 
-pub const TARGET_PREFIX: &str = "ResourceGroupsTaggingAPI_20170126.";
-const OPERATION: &str = "GetResources";
-const EVENT_SOURCE: &str = "tagging.amazonaws.com";
+pub const SERVICE: JsonService = JsonService {
+    target_prefix: "ResourceGroupsTaggingAPI_20170126.",
+    signing_name: "tagging",
+    event_source: "tagging.amazonaws.com",
+};
+
+json_operations! {
+    const OPERATIONS of SERVICE;
+    GetResources -> Value: Read;
+}
+
 const MAX_BODY_KIB: usize = 128;
 const MAX_PAGE_KEYS: usize = 100;
 /// A page ends after it has looked at so many keys, even if it is empty.
@@ -31,7 +38,7 @@ const MAX_SEARCHED_KEYS: usize = 2000;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all(deserialize = "PascalCase", serialize = "camelCase"))]
-struct Input {
+struct GetResources {
     pagination_token: Option<String>,
     tag_filters: Vec<TagFilter>,
     resources_per_page: Option<usize>,
@@ -57,15 +64,14 @@ impl Kms {
         body: Bytes,
     ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
         Box::pin(async move {
-            let event = |name| request.audit_event(EVENT_SOURCE, name, self.region.name());
-            if operation != OPERATION {
+            let json_request =
+                JsonRequest { region: &self.region, audit: &self.audit, context: request };
+            let Some(operation) = Declaration::find(OPERATIONS, operation) else {
                 let text = "Keystead has only GetResources of the tagging API. Tag keys with TagResource of KMS.";
                 let fault = Fault::new("UnsupportedOperationException", text);
-                return Err(pipeline::reject(&self.audit, request, event("Unknown"), fault).await)
-                    .into();
-            }
-            let handler = Handler { kms: self, request, body };
-            pipeline::run(&handler, &self.region, &self.audit, request, event(OPERATION)).await
+                return Err(json_request.reject(&SERVICE, fault).await).into();
+            };
+            json_request.read(operation, &Handler { kms: self, request, body }).await
         })
     }
 }
@@ -76,41 +82,34 @@ struct Handler<'a> {
     body: Bytes,
 }
 
-impl RequestHandler for Handler<'_> {
-    type Response = Bytes;
-    type Fault = Fault;
-
-    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        Ok(Some(authenticate(self.request, &self.kms.region, view, "tagging")?))
-    }
-
-    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
-        Ok(self.respond(attempt, event)?.to_string().into())
+impl Responder for Handler<'_> {
+    async fn respond(
+        &self,
+        view: Arc<View>,
+        caller: Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.answer(&view, &caller, event)?.to_string().into())
     }
 }
 
 impl Handler<'_> {
-    fn respond(
-        &self,
-        Attempt { view, caller, .. }: Attempt,
-        event: &mut Event,
-    ) -> Result<Value, Fault> {
-        let (region, caller) = (&*self.kms.region, caller.ok_or_else(messages::internal)?);
+    fn answer(&self, view: &View, caller: &Caller, event: &mut Event) -> Result<Value, Fault> {
+        let region = &*self.kms.region;
         let account = caller.principal.account();
-        region.throttle.charge_quota(account, Class::Lists)?;
-        let _admitted = region.throttle.admit(account)?;
-        let input: Input = json_service::decode_request(self.request, &self.body, MAX_BODY_KIB)?;
+        let input: GetResources =
+            json_service::decode_request(self.request, &self.body, MAX_BODY_KIB)?;
         input.check()?;
         event.set_parameters(Parameters::from_message(&input));
         json_service::authorise(
-            (region, &view),
-            (self.request, &caller),
+            (region, view),
+            (self.request, caller),
             action!("tag:GetResources"),
             event,
         )?;
         let (found, token) = match input.resource_arns.is_empty() {
-            true => self.search(&view, account, &input)?,
-            false => (self.look_up(&view, account, &input.resource_arns), String::new()),
+            true => self.search(view, account, &input)?,
+            false => (self.look_up(view, account, &input.resource_arns), String::new()),
         };
         let describe = |key: &&Key| {
             let arn = KeyArn { region: region.name().clone(), account, id: key.id };
@@ -127,9 +126,9 @@ impl Handler<'_> {
         &self,
         view: &'v View,
         account: AccountId,
-        input: &Input,
+        input: &GetResources,
     ) -> Result<(Vec<&'v Key>, String), Fault> {
-        let pages = Paginator::new(self.kms.region.keyring(), OPERATION, account, &[]);
+        let pages = Paginator::new(self.kms.region.keyring(), GetResources::NAME, account, &[]);
         let token = input.pagination_token.as_deref().filter(|token| !token.is_empty());
         let after: Option<KeyId> =
             pages.decode_marker(token).map_err(|_| invalid("PaginationToken is not valid."))?;
@@ -165,7 +164,7 @@ impl Handler<'_> {
     }
 }
 
-impl Input {
+impl GetResources {
     fn check(&self) -> Result<(), Fault> {
         let has_filters = !self.tag_filters.is_empty() || !self.resource_type_filters.is_empty();
         let has_pages = self.resources_per_page.or(self.tags_per_page).is_some()

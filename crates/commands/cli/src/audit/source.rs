@@ -9,7 +9,7 @@ use clap::builder::Resettable;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::AuditRequest;
 use keystead_audit_api::client::Transport;
-use keystead_audit_api::{Request, SEARCH_OPERATION, TARGET_PREFIX};
+use keystead_audit_api::{Request, search_target};
 use keystead_aws_client::{Client, endpoints, error_code, settings};
 use keystead_install::prepared::operator_profile;
 use keystead_terminal::prompt::eprint_line;
@@ -140,8 +140,7 @@ impl Transport for Source {
                 Ok(serde_json::from_slice(&response.json)?)
             }
             Self::Account(client) => {
-                let (target, input) =
-                    (format!("{TARGET_PREFIX}{SEARCH_OPERATION}"), serde_json::to_value(request)?);
+                let (target, input) = (search_target(), serde_json::to_value(request)?);
                 call_patiently(client, "cloudtrail", &target, &input).await
             }
             Self::Files(files) => files.answer(request),

@@ -8,8 +8,11 @@ use keystead_auth::json_service::{self, Fault};
 use keystead_crypto::digest::sha256;
 use keystead_net::certificate_facts::CertificateFacts;
 use keystead_net::client_certificate::{CertIdentity, parse_identity};
-use keystead_review_api::credentials::{self as api, Operation};
-use keystead_types::{AccountId, CredentialId, CredentialKind, Issuer, PersonChoice, UserName};
+use keystead_review_api::credentials::{self as api};
+use keystead_types::json_operation::Declaration;
+use keystead_types::{
+    AccountId, CredentialId, CredentialKind, Issuer, JsonOperation, PersonChoice, UserName,
+};
 
 use super::invalid;
 
@@ -75,24 +78,22 @@ impl Request {
             api::PreviewRevocation::NAME => Self::Preview(Revocation::read(decode(body)?)?),
             api::RevokeCredentials::NAME => Self::Revoke(Revocation::read(decode(body)?)?),
             api::ReadmitPerson::NAME => Self::Readmit(read_readmission(decode(body)?)?),
-            _ => {
-                return Err(Fault::new("UnknownOperationException", "There is no such operation."));
-            }
+            _ => return Err(Fault::unknown_operation()),
         })
     }
 
-    pub fn name(&self) -> &'static str {
+    pub fn declaration(&self) -> Declaration {
         match self {
-            Self::List(_) => api::ListCredentials::NAME,
-            Self::People(_) => api::ListPeople::NAME,
-            Self::Preview(_) => api::PreviewRevocation::NAME,
-            Self::Revoke(_) => api::RevokeCredentials::NAME,
-            Self::Readmit(_) => api::ReadmitPerson::NAME,
+            Self::List(_) => api::ListCredentials::DECLARATION,
+            Self::People(_) => api::ListPeople::DECLARATION,
+            Self::Preview(_) => api::PreviewRevocation::DECLARATION,
+            Self::Revoke(_) => api::RevokeCredentials::DECLARATION,
+            Self::Readmit(_) => api::ReadmitPerson::DECLARATION,
         }
     }
 
     pub fn is_change(&self) -> bool {
-        matches!(self, Self::Revoke(_) | Self::Readmit(_))
+        self.declaration().is_change()
     }
 
     /// Whether the answer depends on uses, certificates or sign-ins that only other members have seen.
@@ -132,7 +133,7 @@ impl Request {
     }
 }
 
-fn decode<O: Operation>(body: &[u8]) -> Result<O, Fault> {
+fn decode<O: JsonOperation>(body: &[u8]) -> Result<O, Fault> {
     json_service::decode(body, MAX_BODY_KIB)
 }
 

@@ -11,12 +11,12 @@ use keystead_auth::conditions::{ConditionInputs, RequestSource};
 use keystead_auth::context::RequestContext;
 use keystead_auth::json_service::{self, Fault};
 use keystead_auth::pipeline;
-use keystead_auth::planned_request::{Plan, PlannedRequest};
+use keystead_auth::planned_request::Plan;
 use keystead_auth::resource::Resource;
 use keystead_policy::action;
-use keystead_region::throttle::Class;
-use keystead_review_api::credentials::{self as api, EVENT_SOURCE};
+use keystead_review_api::credentials::{self as api};
 use keystead_state_machine::proto::command::Operation;
+use keystead_types::json_operation::{Declaration, Work};
 use tokio::task::block_in_place;
 
 use super::request::MAX_BODY_KIB;
@@ -34,7 +34,7 @@ impl ServedRegion {
         operation: &str,
         body: &[u8],
     ) -> Result<Bytes, Fault> {
-        let (region, audit) = (&*self.server, &*self.audit);
+        let region = &*self.server;
         if context.wire == Wire::Cbor && !pipeline::is_authentic(region, context, "kms").await {
             return Err(self.refuse_undecoded(context, operation).await.into());
         }
@@ -42,8 +42,7 @@ impl ServedRegion {
         let request = match json.and_then(|json| Request::read(operation, &json)) {
             Ok(request) => request,
             Err(fault) => {
-                let event = context.audit_event(EVENT_SOURCE, "Unknown", region.name());
-                return Err(pipeline::reject(audit, context, event, fault).await);
+                return Err(self.json_request(context).reject(&api::SERVICE, fault).await);
             }
         };
         let evidence = match request.needs_other_members() || request.session_id().is_some() {
@@ -73,30 +72,14 @@ impl ServedRegion {
             event.response_elements = answer.recorded;
             Ok((answer.change.map(to_change).transpose()?, answer.json.into()))
         };
-        let (source, name, is_read_only) = (EVENT_SOURCE, request.name(), !request.is_change());
-        let is_list = matches!(request, Request::List(_) | Request::People(_));
-        let quota = if is_list { Class::Lists } else { Class::Iam };
-        let planned = PlannedRequest { region, audit, context, source, name, quota, is_read_only };
-        Ok(planned.run(plan).await?)
+        Ok(self.json_request(context).planned(request.declaration()).run(plan).await?)
     }
 
     /// The pipeline names the cause and records it. If the cause has passed, the client retries.
     async fn refuse_undecoded(&self, context: &RequestContext, operation: &str) -> Error {
-        fn describe<O: api::Operation>() -> (&'static str, bool) {
-            (O::NAME, !O::IS_CHANGE)
-        }
-        let operations = [
-            describe::<api::ListCredentials>(),
-            describe::<api::ListPeople>(),
-            describe::<api::PreviewRevocation>(),
-            describe::<api::RevokeCredentials>(),
-            describe::<api::ReadmitPerson>(),
-        ];
-        let known = operations.into_iter().find(|(name, _)| *name == operation);
-        let (name, is_read_only) = known.unwrap_or(("Unknown", true));
-        let (region, audit, source, quota) =
-            (&*self.server, &*self.audit, EVENT_SOURCE, Class::Iam);
-        let planned = PlannedRequest { region, audit, context, source, name, quota, is_read_only };
+        let unknown = Declaration { service: &api::SERVICE, name: "Unknown", work: Work::Check };
+        let operation = Declaration::find(api::OPERATIONS, operation).unwrap_or(unknown);
+        let planned = self.json_request(context).planned(operation);
         let plan: Plan<'_, Bytes, Error> = &|_, _, _| Err(messages::internal());
         planned.run(plan).await.err().unwrap_or_else(messages::internal)
     }

@@ -9,11 +9,11 @@ use keystead_auth::credentials::Credentials;
 use keystead_auth::json_service::Fault;
 use keystead_auth::pipeline::Reply;
 use keystead_kms::tagging;
-use keystead_review_api::stored_keys::CHANGE_TARGET_PREFIX;
-use keystead_review_api::{Operation as _, RehearseKey, credentials};
+use keystead_review_api::stored_keys::CHANGE_SERVICE;
+use keystead_review_api::{RehearseKey, credentials};
 use keystead_sigv4::header_text;
 use keystead_sigv4::scoped_region;
-use keystead_types::RequestId;
+use keystead_types::{JsonOperation, RequestId};
 use tonic::body::Body;
 
 use super::Frontend;
@@ -44,10 +44,10 @@ impl SmallService {
     pub(super) fn of_target(target: &str) -> Option<(Self, &str)> {
         let operations = [
             (Self::CloudTrail, keystead_cloudtrail::operation_of_target(target)),
-            (Self::Tagging, target.strip_prefix(tagging::TARGET_PREFIX)),
-            (Self::Review, target.strip_prefix(keystead_review_api::TARGET_PREFIX)),
-            (Self::StoredKeys, target.strip_prefix(CHANGE_TARGET_PREFIX)),
-            (Self::Credentials, target.strip_prefix(credentials::TARGET_PREFIX)),
+            (Self::Tagging, target.strip_prefix(tagging::SERVICE.target_prefix)),
+            (Self::Review, target.strip_prefix(keystead_review_api::SERVICE.target_prefix)),
+            (Self::StoredKeys, target.strip_prefix(CHANGE_SERVICE.target_prefix)),
+            (Self::Credentials, target.strip_prefix(credentials::SERVICE.target_prefix)),
         ];
         operations.into_iter().find_map(|(service, operation)| Some((service, operation?)))
     }

@@ -25,18 +25,17 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use keystead_api::messages;
 use keystead_audit::{Event, Parameters};
-use keystead_auth::authenticate::authenticate;
 use keystead_auth::authorise::Authoriser;
 use keystead_auth::caller::Caller;
 use keystead_auth::conditions::{ConditionInputs, RequestSource};
 use keystead_auth::context::RequestContext;
-use keystead_auth::json_service::{self, Fault};
-use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
-use keystead_region::throttle::Class;
+use keystead_auth::json_service::{self, Fault, Responder};
+use keystead_auth::pipeline::{self, Failure, Reply};
+use keystead_review_api as api;
 use keystead_review_api::sign_in::ListRolesForWebIdentity;
-use keystead_review_api::{self as api, Operation};
 use keystead_state_machine::View;
-use keystead_types::AccountId;
+use keystead_types::json_operation::{Declaration, Work};
+use keystead_types::{AccountId, JsonOperation};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::task::block_in_place;
@@ -56,20 +55,6 @@ const MAX_RECORDED_BYTES: usize = 512;
 
 /// All Regions of a process share its processors.
 static TURNS: LazyLock<Turns> = LazyLock::new(Turns::for_this_machine);
-/// The operations that evaluate the policies of many principals or keys.
-const LONG_OPERATIONS: [&str; 7] = [
-    api::ListKeyAccess::NAME,
-    api::ExplainAccess::NAME,
-    api::PreviewKeyChange::NAME,
-    api::PreviewKeyPolicy::NAME,
-    api::ListReachableKeys::NAME,
-    api::ListInventory::NAME,
-    api::ListUnusedAccess::NAME,
-];
-
-pub fn find_operation(name: &str) -> Option<&'static str> {
-    api::OPERATIONS.iter().copied().find(|known| *known == name)
-}
 
 /// The health of the cluster, and the account that may see it.
 #[derive(Clone, Copy)]
@@ -88,19 +73,18 @@ impl ServedRegion {
         health: SharedHealth<'a>,
     ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
         Box::pin(async move {
-            let event = |name| request.audit_event(api::EVENT_SOURCE, name, self.server.name());
+            let json_request = self.json_request(request);
             if operation == ListRolesForWebIdentity::NAME {
                 let handler = assumable_roles::Handler { region: &self.server, request, body };
-                let event = event(ListRolesForWebIdentity::NAME);
+                let event = json_request.audit_event(&api::SERVICE, ListRolesForWebIdentity::NAME);
                 return pipeline::run(&handler, &self.server, &self.audit, request, event).await;
             }
-            let Some(name) = find_operation(operation) else {
-                let fault = Fault::new("UnknownOperationException", "There is no such operation.");
-                return Err(pipeline::reject(&self.audit, request, event("Unknown"), fault).await)
+            let Some(operation) = Declaration::find(api::OPERATIONS, operation) else {
+                return Err(json_request.reject(&api::SERVICE, Fault::unknown_operation()).await)
                     .into();
             };
-            let handler = Handler { served: self, request, name, body, health };
-            pipeline::run(&handler, &self.server, &self.audit, request, event(name)).await
+            let handler = Handler { served: self, request, name: operation.name, body, health };
+            json_request.read(operation, &handler).await
         })
     }
 }
@@ -137,7 +121,8 @@ fn wait_for_background<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Fa
 }
 
 async fn take_turn_if_long(operation: &str, asker: Asker) -> Result<Option<Turn<'static>>, Fault> {
-    if !LONG_OPERATIONS.contains(&operation) {
+    let work = Declaration::find(api::OPERATIONS, operation).map(|known| known.work);
+    if work != Some(Work::LongRead) {
         return Ok(None);
     }
     Ok(Some(TURNS.take(asker).await?))
@@ -151,26 +136,26 @@ struct Handler<'a> {
     health: SharedHealth<'a>,
 }
 
-impl RequestHandler for Handler<'_> {
-    type Response = Bytes;
-    type Fault = Fault;
-
-    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        Ok(Some(authenticate(self.request, &self.served.server, view, api::SERVICE)?))
-    }
-
-    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
-        Ok(self.respond(attempt, event).await?)
+impl Responder for Handler<'_> {
+    async fn respond(
+        &self,
+        view: Arc<View>,
+        caller: Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.answer(&view, &caller, event).await?)
     }
 }
 
 impl Handler<'_> {
-    async fn respond(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Fault> {
-        let (region, Attempt { view, caller, .. }) = (&*self.served.server, attempt);
-        let caller = caller.ok_or_else(messages::internal)?;
+    async fn answer(
+        &self,
+        view: &View,
+        caller: &Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Fault> {
+        let region = &*self.served.server;
         let principal = &caller.principal;
-        region.throttle.charge_quota(principal.account(), Class::Lists)?;
-        let _admitted = region.throttle.admit(principal.account())?;
         if caller.via_service().is_some() {
             return Err(messages::access_denied_via_service(principal, "keystead:*").into());
         }
@@ -179,14 +164,14 @@ impl Handler<'_> {
         let turn = take_turn_if_long(self.name, Asker::Account(principal.account())).await?;
         let answer = compute(self.name, || {
             let inputs = ConditionInputs {
-                view: &view,
+                view,
                 region: region.name(),
                 principal: Some(principal),
                 session: caller.session.as_deref(),
                 source: RequestSource::Request(self.request),
             };
             let (explainer, rights) =
-                (Explainer { region, view: &view }, Authoriser::new(principal, inputs));
+                (Explainer { region, view }, Authoriser::new(principal, inputs));
             dispatch(
                 &mut Reviewer::for_caller(explainer, principal, rights, event),
                 self.name,
@@ -303,7 +288,7 @@ fn dispatch(reviewer: &mut Reviewer<'_>, name: &str, body: &[u8]) -> Result<Answ
     }
 }
 
-fn run<O: Operation>(
+fn run<O: JsonOperation>(
     reviewer: &mut Reviewer<'_>,
     body: &[u8],
     operation: fn(&mut Reviewer<'_>, &O) -> Result<O::Output, Fault>,

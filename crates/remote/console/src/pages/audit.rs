@@ -10,7 +10,7 @@ use keystead_aws_client::{json_string_field, now};
 use keystead_cluster_client::AccountTrail;
 use keystead_cluster_client::words::Name;
 use keystead_policy::action;
-use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
+use keystead_review_api::{GetKeyDetails, SERVICE};
 use keystead_types::{IpNetwork, Person, UnixMillis};
 use serde_json::Value;
 
@@ -136,9 +136,10 @@ pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
 
 /// Whether a record is only of somebody who opened a page. These would hide all others.
 fn is_look_of_console(record: &Value) -> bool {
-    let is_review = keystead_review_api::OPERATIONS.iter().any(|name| record["eventName"] == *name);
+    let is_review =
+        keystead_review_api::OPERATIONS.iter().any(|known| record["eventName"] == known.name);
     record["errorCode"].is_null()
-        && (record["eventSource"] == EVENT_SOURCE
+        && (record["eventSource"] == SERVICE.event_source
             || is_review
             || record["eventName"] == SEARCH_OPERATION)
 }

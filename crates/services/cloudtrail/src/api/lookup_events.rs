@@ -20,7 +20,7 @@ const MAX_VALUE_CHARS: usize = 2000;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Input {
+pub(super) struct LookupEvents {
     #[serde(skip_serializing_if = "Option::is_none")]
     lookup_attributes: Option<Vec<Attribute>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ struct Attribute {
 pub(super) async fn respond(
     service: &Arc<CloudTrail>,
     account: AccountId,
-    input: &Input,
+    input: &LookupEvents,
 ) -> Result<Value, Fault> {
     let mut query = query(input, account)?;
     match input.event_category.as_deref() {
@@ -86,7 +86,7 @@ pub(super) async fn respond(
     Ok(output)
 }
 
-fn query(input: &Input, account: AccountId) -> Result<Query, Fault> {
+fn query(input: &LookupEvents, account: AccountId) -> Result<Query, Fault> {
     let limit = input.max_results.unwrap_or(MAX_RESULTS);
     if !(1..=MAX_RESULTS).contains(&limit) {
         return Err(Fault::new(

@@ -9,49 +9,60 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use keystead_api::MAX_REQUEST_KIB;
 use keystead_api::cbor::Schema;
 use keystead_api::shape::Kind;
-use keystead_api::{MAX_REQUEST_KIB, messages};
 use keystead_audit::{Event, Parameters};
-use keystead_audit_api::{SEARCH_OPERATION, TARGET_PREFIX};
-use keystead_auth::authenticate::authenticate;
+use keystead_audit_api::SERVICE;
 use keystead_auth::caller::Caller;
 use keystead_auth::context::RequestContext;
-use keystead_auth::json_service::{self, Fault};
-use keystead_auth::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_auth::json_service::{self, Fault, JsonRequest, Responder};
+use keystead_auth::pipeline::{Failure, Reply};
 use keystead_policy::{Action, action};
-use keystead_region::throttle::Class;
 use keystead_state_machine::View;
-use keystead_types::AccountId;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use keystead_types::json_operation::{Declaration, Work};
+use keystead_types::{AccountId, JsonOperation, json_operations};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use self::lookup_events::LookupEvents;
+use self::trails::DescribeTrails;
 use crate::service::CloudTrail;
 
-/// What the older SDKs put before `TARGET_PREFIX`.
+/// What the older SDKs put before the service's prefix.
 const NAMESPACE: &str = "com.amazonaws.cloudtrail.v20131101.";
-const EVENT_SOURCE: &str = "cloudtrail.amazonaws.com";
 const MAX_SEARCHES_PER_ACCOUNT: usize = 2;
 const MAX_BODY_KIB: usize = 32;
 
-/// The operations, and the permission that each needs.
-const OPERATIONS: [(&str, Action); 4] = [
-    ("LookupEvents", action!("cloudtrail:LookupEvents")),
-    (SEARCH_OPERATION, action!("cloudtrail:LookupEvents")),
-    ("DescribeTrails", action!("cloudtrail:DescribeTrails")),
-    ("ListPublicKeys", action!("cloudtrail:ListPublicKeys")),
-];
+json_operations! {
+    const OPERATIONS of SERVICE;
+    LookupEvents -> Value: Read;
+    KeysteadSearchEvents -> Value: Read;
+    DescribeTrails -> Value: Read;
+    ListPublicKeys -> Value: Read;
+}
+
+const LOOKUP_EVENTS: Action = action!("cloudtrail:LookupEvents");
+
+/// Keystead's own searches. The output depends on the request.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+struct KeysteadSearchEvents(keystead_audit_api::Request);
+
+/// The input is not read, because the answer has all keys.
+#[derive(Serialize, Deserialize)]
+struct ListPublicKeys {}
 
 /// Returns the operation in an `x-amz-target` header, if that is meant for CloudTrail.
 pub fn operation_of_target(target: &str) -> Option<&str> {
-    target.strip_prefix(NAMESPACE).unwrap_or(target).strip_prefix(TARGET_PREFIX)
+    target.strip_prefix(NAMESPACE).unwrap_or(target).strip_prefix(SERVICE.target_prefix)
 }
 
 /// Names the blobs and timestamps in the output of an operation, for CBOR.
 pub fn output_schema(operation: &str) -> Schema {
     match operation {
-        "LookupEvents" => Schema::ByName(&[("EventTime", Kind::Timestamp)]),
-        "ListPublicKeys" => Schema::ByName(&[
+        LookupEvents::NAME => Schema::ByName(&[("EventTime", Kind::Timestamp)]),
+        ListPublicKeys::NAME => Schema::ByName(&[
             ("Value", Kind::Blob),
             ("ValidityStartTime", Kind::Timestamp),
             ("ValidityEndTime", Kind::Timestamp),
@@ -69,12 +80,16 @@ impl CloudTrail {
         body: Bytes,
     ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
         Box::pin(async move {
-            let known = OPERATIONS.into_iter().find(|(name, _)| *name == operation);
-            let (name, action) = known.unzip();
-            let name = name.unwrap_or_else(|| unsupported::event_name(operation));
-            let event = request.audit_event(EVENT_SOURCE, name, self.region.name());
-            let handler = Handler { service: self, request, name, action, body };
-            pipeline::run(&handler, &self.region, &self.trail, request, event).await
+            let operation =
+                Declaration::find(OPERATIONS, operation).unwrap_or_else(|| Declaration {
+                    service: &SERVICE,
+                    name: unsupported::event_name(operation),
+                    work: Work::Read,
+                });
+            let handler = Handler { service: self, request, name: operation.name, body };
+            JsonRequest { region: &self.region, audit: &self.trail, context: request }
+                .read(operation, &handler)
+                .await
         })
     }
 }
@@ -83,46 +98,47 @@ struct Handler<'a> {
     service: &'a Arc<CloudTrail>,
     request: &'a RequestContext,
     name: &'static str,
-    /// `None` for an operation that Keystead lacks.
-    action: Option<Action>,
     body: Bytes,
 }
 
-impl RequestHandler for Handler<'_> {
-    type Response = Bytes;
-    type Fault = Fault;
-
-    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        Ok(Some(authenticate(self.request, &self.service.region, view, "cloudtrail")?))
-    }
-
-    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
-        Ok(self.respond(attempt, event).await?)
+impl Responder for Handler<'_> {
+    async fn respond(
+        &self,
+        view: Arc<View>,
+        caller: Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.answer(&view, &caller, event).await?)
     }
 }
 
 impl Handler<'_> {
-    async fn respond(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Fault> {
-        let (service, Attempt { view, caller, .. }) = (self.service, attempt);
-        let caller = caller.ok_or_else(messages::internal)?;
+    async fn answer(
+        &self,
+        view: &View,
+        caller: &Caller,
+        event: &mut Event,
+    ) -> Result<Bytes, Fault> {
+        let service = self.service;
         let account = caller.principal.account();
-        service.region.throttle.charge_quota(account, Class::Lists)?;
-        let _admitted = service.region.throttle.admit(account)?;
-        let call = (&*view, &caller);
         let output = match self.name {
-            "DescribeTrails" => trails::describe(service, account, &self.admit(call, event)?),
-            "ListPublicKeys" => {
-                self.authorise(&view, &caller, event)?;
-                trails::public_keys(&view)
+            DescribeTrails::NAME => {
+                let input =
+                    self.admit(view, caller, action!("cloudtrail:DescribeTrails"), event)?;
+                trails::describe(service, account, &input)
             }
-            "LookupEvents" => {
-                let (input, _turn) =
-                    (self.admit(call, event)?, SearchTurn::take(service, account)?);
+            ListPublicKeys::NAME => {
+                self.authorise(view, caller, action!("cloudtrail:ListPublicKeys"), event)?;
+                trails::public_keys(view)
+            }
+            LookupEvents::NAME => {
+                let input = self.admit(view, caller, LOOKUP_EVENTS, event)?;
+                let _turn = SearchTurn::take(service, account)?;
                 lookup_events::respond(service, account, &input).await?
             }
-            SEARCH_OPERATION => {
-                let (input, _turn) =
-                    (self.admit(call, event)?, SearchTurn::take(service, account)?);
+            KeysteadSearchEvents::NAME => {
+                let KeysteadSearchEvents(input) = self.admit(view, caller, LOOKUP_EVENTS, event)?;
+                let _turn = SearchTurn::take(service, account)?;
                 let answer = service.execute(input, Some(account)).await;
                 return answer
                     .map(Bytes::from)
@@ -137,21 +153,29 @@ impl Handler<'_> {
     }
 
     /// Decodes, records and authorises the input. Only fields that the operation knows are recorded.
-    fn admit<T: DeserializeOwned + Serialize>(
+    fn admit<T: JsonOperation>(
         &self,
-        (view, caller): (&View, &Caller),
+        view: &View,
+        caller: &Caller,
+        action: Action,
         event: &mut Event,
     ) -> Result<T, Fault> {
         let input = json_service::decode_request(self.request, &self.body, MAX_BODY_KIB)?;
         event.set_parameters(Parameters::from_message(&input));
-        self.authorise(view, caller, event).map(|()| input)
+        self.authorise(view, caller, action, event).map(|()| input)
     }
 
-    fn authorise(&self, view: &View, caller: &Caller, event: &mut Event) -> Result<(), Fault> {
+    fn authorise(
+        &self,
+        view: &View,
+        caller: &Caller,
+        action: Action,
+        event: &mut Event,
+    ) -> Result<(), Fault> {
         Ok(json_service::authorise(
             (&self.service.region, view),
             (self.request, caller),
-            self.action.ok_or_else(messages::internal)?,
+            action,
             event,
         )?)
     }

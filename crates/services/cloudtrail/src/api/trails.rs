@@ -18,12 +18,12 @@ const END_OF_TIME: u64 = 253_402_214_400;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct DescribeInput {
+pub(super) struct DescribeTrails {
     trail_name_list: Option<Vec<String>>,
 }
 
 /// Each member is a trail, also a former one. All are taken to deliver to the place that this one does.
-pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeInput) -> Value {
+pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeTrails) -> Value {
     let (region, wanted) =
         (service.region.name(), input.trail_name_list.as_deref().unwrap_or_default());
     let (view, members) = (service.region.view(), service.members());

@@ -5,8 +5,8 @@ use clap::Args;
 use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_admin_api::proto::ReviewRequest;
 use keystead_aws_client::{UnfinishedChange, error_code, may_be_done};
-use keystead_review_api::credentials::{Operation, TARGET_PREFIX};
 use keystead_types::AccountId;
+use keystead_types::JsonOperation;
 
 use crate::audit::source::{Source, SourceArguments, call_patiently};
 
@@ -63,7 +63,7 @@ impl Connection {
         account.clone_into(&mut self.account);
     }
 
-    pub async fn call<O: Operation>(&mut self, input: &O) -> Result<O::Output> {
+    pub async fn call<O: JsonOperation>(&mut self, input: &O) -> Result<O::Output> {
         match &mut self.source {
             Source::Operator(admin, region) => {
                 let request = ReviewRequest {
@@ -73,19 +73,19 @@ impl Connection {
                     json: serde_json::to_vec(input)?,
                 };
                 match admin.api().credentials(request).await.into_message() {
-                    Err(error) if O::IS_CHANGE => {
+                    Err(error) if O::DECLARATION.is_change() => {
                         Err(error.of_change("Repeat this command").into())
                     }
                     answer => Ok(serde_json::from_slice(&answer?.json)?),
                 }
             }
             Source::Account(client) => {
-                let target = format!("{TARGET_PREFIX}{}", O::NAME);
+                let target = O::DECLARATION.target();
                 match call_patiently(client, "kms", &target, &serde_json::to_value(input)?).await {
                     Err(error) if error_code(&error).is_some_and(is_unknown_to_node) => {
                         Err(error.context("this needs a node of a later release of Keystead"))
                     }
-                    Err(error) if O::IS_CHANGE && may_be_done(&error) => {
+                    Err(error) if O::DECLARATION.is_change() && may_be_done(&error) => {
                         Err(error.context(UnfinishedChange::Unknown(O::NAME)))
                     }
                     answer => Ok(serde_json::from_value(answer?)?),
