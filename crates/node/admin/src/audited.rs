@@ -13,7 +13,7 @@ use serde_json::json;
 use tonic::transport::server::UdsConnectInfo;
 use tonic::{Request, Response, Status};
 
-use crate::rights::{Role, only_reads};
+use crate::access::{Declaration, Role, only_reads};
 use crate::service::AdminService;
 
 /// A parameter of an operator is cut to this size.
@@ -31,17 +31,12 @@ pub(crate) struct Call<'a> {
 
 impl AdminService {
     /// Every handler calls this first. An empty `region` stands for the only one.
-    pub(crate) fn call<T>(
-        &self,
-        request: &Request<T>,
-        name: &'static str,
-        region: &str,
-    ) -> Call<'_> {
+    pub(crate) fn call<T>(&self, request: &Request<T>, region: &str) -> Call<'_> {
         Call {
             service: self,
             operator: identify_operator(request),
             is_reader: request.extensions().get() == Some(&Role::Reader),
-            name,
+            name: request.extensions().get().unwrap_or(&Declaration::UNKNOWN).method,
             region: region.to_owned(),
             parameters: Parameters::new(),
         }
@@ -54,11 +49,16 @@ impl AdminService {
         name: &'static str,
         region: &str,
     ) -> Call<'_> {
-        Call { operator: Some(operator.clone()), ..self.call(&Request::new(()), name, region) }
+        Call { operator: Some(operator.clone()), name, ..self.call(&Request::new(()), region) }
     }
 }
 
 impl<'a> Call<'a> {
+    /// Gives the audit record another name than that of the method.
+    pub(crate) fn named(self, name: &'static str) -> Self {
+        Self { name, ..self }
+    }
+
     /// Adds a parameter, unless it is empty. It must not be a secret.
     pub(crate) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         let value = value.to_string();

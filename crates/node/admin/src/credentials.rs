@@ -20,11 +20,11 @@ impl AdminService {
         let asked = match credentials::Request::read(&input.operation, &input.json) {
             Ok(asked) => asked,
             Err(fault) => {
-                let call = self.call(&request, "Credentials", &input.region);
+                let call = self.call(&request, &input.region);
                 return Err(call.refuse(Status::invalid_argument(fault.message())).await);
             }
         };
-        let call = self.call(&request, asked.name(), &input.region);
+        let call = self.call(&request, &input.region).named(asked.declaration().name);
         let call = call.with_parameters(asked.parameters()).with("account", &input.account);
         let own_id = match call.operator()? {
             Operator::Remote { certificate, .. } => certificate.map(|own| own.id.clone()),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::stream::BoxStream;
 use futures::{Stream, stream};
 use keystead_admin_api::proto;
 use keystead_background::spawn_blocking;
@@ -9,6 +10,8 @@ use keystead_iam::declared::{DeclaredState, Plan, PlanRun, StepError};
 use keystead_region::region::RegionServer;
 use keystead_state_machine::View;
 use tonic::Status;
+
+pub(crate) type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
 
 /// Computes the steps that make the accounts and IAM entities in `view` match `wanted`.
 pub(crate) async fn plan(

@@ -19,7 +19,7 @@ impl AdminService {
         &self,
         request: Request<HealthRequest>,
     ) -> Result<Response<HealthResponse>, Status> {
-        let call = self.call(&request, "Health", "").begin(true).await?;
+        let call = self.call(&request, "").begin(true).await?;
         let recording = spawn_for_request(audited::finish(call, Ok(())));
         let recording = tokio::time::timeout(RECORD_TIMEOUT, recording);
         let asking = match request.get_ref().check_id {

@@ -3,21 +3,22 @@
 //!
 //! The socket is protected twice, by its mode 0600 and by the kernel's peer credentials: only the
 //! process's own user and root are served. Remote operators need a certificate from a CA that signs
-//! only for operators, and `rights` decides what each of them may call.
+//! only for operators, and `rights` decides what each of them may call. `calls` declares all calls.
 #![forbid(unsafe_code)]
 
+mod access;
 mod accounts;
 mod approval;
 mod audit_gaps;
 mod audited;
 mod backup_status;
 mod break_glass;
+mod calls;
 mod clock;
 mod credentials;
 mod declared_state;
 mod errors;
 mod fail_over;
-mod forwarding;
 mod guarded;
 mod handlers;
 mod health;

@@ -18,9 +18,9 @@ use tonic::service::Routes;
 use tower::ServiceExt;
 
 use crate::CALL_TIMEOUT;
+use crate::access::Role;
 use crate::operator_tls::{OperatorTls, identify};
 use crate::renewal::PresentedCertificate;
-use crate::rights::Role;
 use crate::service::AdminService;
 
 /// The maximum number of concurrent connections. There are few operators.

@@ -21,7 +21,7 @@ use rustls::{
 };
 use tonic::Status;
 
-use crate::rights::Role;
+use crate::access::Role;
 
 const MAX_NAME_BYTES: usize = 255;
 

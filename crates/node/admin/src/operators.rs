@@ -1,7 +1,6 @@
 //! The admin calls that exclude operators, and those of dual control.
 
 use keystead_admin_api::proto;
-use keystead_admin_api::proto::operators_server::Operators;
 use keystead_audit::Operator;
 use keystead_crypto::seal::SealKind;
 use keystead_crypto::seal::shares::Share;
@@ -14,33 +13,20 @@ use keystead_types::lower_hex;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
+use crate::approval::Guard;
 use crate::audited::describe_secrets;
 use crate::errors::{change_failed, failed_precondition, internal, seal_change_failed};
-use crate::forwarding::forward_to_handlers;
 use crate::guarded::Guarded;
 use crate::operator_tls::check_operator_name;
 use crate::service::AdminService;
 
-forward_to_handlers! {
-    impl Operators;
-    fn list_excluded_operators(proto::ListExcludedOperatorsRequest) -> proto::ListExcludedOperatorsResponse;
-    fn set_operator_excluded(proto::SetOperatorExcludedRequest) -> proto::SetOperatorExcludedResponse;
-    fn renew_certificate(proto::RenewCertificateRequest) -> proto::RenewCertificateResponse;
-    fn set_operator_renewal(proto::SetOperatorRenewalRequest) -> proto::SetOperatorRenewalResponse;
-    fn dual_control_status(proto::DualControlStatusRequest) -> proto::DualControlStatusResponse;
-    fn set_dual_control(proto::SetDualControlRequest) -> proto::SetDualControlResponse;
-    fn approve(proto::ApproveRequest) -> proto::ApproveResponse;
-    fn cancel_approval(proto::CancelApprovalRequest) -> proto::CancelApprovalResponse;
-    fn collect_share(proto::CollectShareRequest) -> proto::CollectShareResponse;
-}
-
 impl AdminService {
-    async fn list_excluded_operators(
+    pub(crate) async fn list_excluded_operators(
         &self,
         request: Request<proto::ListExcludedOperatorsRequest>,
     ) -> Result<Response<proto::ListExcludedOperatorsResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "ListExcludedOperators", &input.region);
+        let call = self.call(&request, &input.region);
         call.read(async {
             let (_, view) = self.region_after_barrier(&input.region).await?;
             let operators = view.operators().excluded().iter().map(|one| proto::ExcludedOperator {
@@ -52,14 +38,14 @@ impl AdminService {
         .await
     }
 
-    async fn set_operator_excluded(
+    pub(crate) async fn set_operator_excluded(
         &self,
         request: Request<proto::SetOperatorExcludedRequest>,
     ) -> Result<Response<proto::SetOperatorExcludedResponse>, Status> {
         let proto::SetOperatorExcludedRequest { ref region, ref name, excluded } =
             *request.get_ref();
         let event = if excluded { "ExcludeOperator" } else { "ReadmitOperator" };
-        let call = self.call(&request, event, region).with("operator", name);
+        let call = self.call(&request, region).named(event).with("operator", name);
         let caller = call.operator()?;
         call.change(async {
             check_operator_name(name)?;
@@ -80,12 +66,12 @@ impl AdminService {
         .await
     }
 
-    async fn dual_control_status(
+    pub(crate) async fn dual_control_status(
         &self,
         request: Request<proto::DualControlStatusRequest>,
     ) -> Result<Response<proto::DualControlStatusResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "DualControlStatus", &input.region);
+        let call = self.call(&request, &input.region);
         call.read(async {
             let (_, view) = self.region_after_barrier(&input.region).await?;
             let prepared = &self.served_region(&input.region)?.prepared_seal_changes;
@@ -100,14 +86,14 @@ impl AdminService {
         .await
     }
 
-    async fn set_dual_control(
+    pub(crate) async fn set_dual_control(
         &self,
         request: Request<proto::SetDualControlRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::SetDualControlResponse>, Status> {
         let proto::SetDualControlRequest { ref region, on } = *request.get_ref();
         let event = if on { "EnableDualControl" } else { "DisableDualControl" };
-        let call = self.call(&request, event, region);
-        let guard = call.guard()?;
+        let call = self.call(&request, region).named(event);
         call.change(async {
             let (region, view) = self.region_after_barrier(region).await?;
             if on == view.operators().has_dual_control() {
@@ -127,12 +113,12 @@ impl AdminService {
         .await
     }
 
-    async fn approve(
+    pub(crate) async fn approve(
         &self,
         request: Request<proto::ApproveRequest>,
     ) -> Result<Response<proto::ApproveResponse>, Status> {
         // An id that is not ours may be a share that was pasted in the wrong place.
-        let call = self.call(&request, "Approve", &request.get_ref().region);
+        let call = self.call(&request, &request.get_ref().region);
         let (operator, proto::ApproveRequest { region, id, share }) =
             (call.operator()?.principal_id(), request.into_inner());
         let share = Zeroizing::new(share);
@@ -158,12 +144,12 @@ impl AdminService {
         .await
     }
 
-    async fn cancel_approval(
+    pub(crate) async fn cancel_approval(
         &self,
         request: Request<proto::CancelApprovalRequest>,
     ) -> Result<Response<proto::CancelApprovalResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "CancelApproval", &input.region);
+        let call = self.call(&request, &input.region);
         call.change(async {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             let id = find_request(&view, &input.id)?.id.clone();
@@ -173,13 +159,13 @@ impl AdminService {
         .await
     }
 
-    async fn collect_share(
+    pub(crate) async fn collect_share(
         &self,
         request: Request<proto::CollectShareRequest>,
     ) -> Result<Response<proto::CollectShareResponse>, Status> {
         let input = request.get_ref();
         let event = if input.received.is_some() { "ConfirmShare" } else { "CollectShare" };
-        let call = self.call(&request, event, &input.region);
+        let call = self.call(&request, &input.region).named(event);
         let (caller, proto::CollectShareRequest { region, received }) =
             (call.operator()?, request.into_inner());
         let received = received.map(Zeroizing::new);

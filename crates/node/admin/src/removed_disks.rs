@@ -18,7 +18,7 @@ impl AdminService {
         request: Request<AcknowledgeDiskRequest>,
     ) -> Result<Response<AcknowledgeDiskResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "AcknowledgeDisk", &input.region).with("node", &input.node);
+        let call = self.call(&request, &input.region).with("node", &input.node);
         call.change(async {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             let disk = find(removed_disks(&region, &view), &input.node)?;

@@ -10,6 +10,7 @@ use keystead_state_machine::proto::change_renewal::Change;
 use keystead_state_machine::proto::{OperatorExpiry, OperatorRenewal};
 use tonic::{Request, Response, Status};
 
+use crate::approval::Guard;
 use crate::errors::{change_failed, failed_precondition};
 use crate::guarded::Guarded;
 use crate::service::AdminService;
@@ -48,7 +49,7 @@ impl AdminService {
         }
         OperatorTrust::ensure_issuer(region).await.map_err(failed_precondition)?;
         // This is the one change that a reader may make, so the call is opened without the role.
-        let operator = self.call(&request, NAME, "").operator()?;
+        let operator = self.call(&request, "").operator()?;
         let call = self.call_of(&operator, NAME, "").with_flag("reader", holder.is_reader);
         call.change(async {
             let new = trust.renew(region, holder, certificate, now).await;
@@ -61,11 +62,11 @@ impl AdminService {
     pub(crate) async fn set_operator_renewal(
         &self,
         request: Request<proto::SetOperatorRenewalRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::SetOperatorRenewalResponse>, Status> {
         let proto::SetOperatorRenewalRequest { ref region, on } = *request.get_ref();
         let event = if on { "EnableOperatorRenewal" } else { "DisableOperatorRenewal" };
-        let call = self.call(&request, event, region);
-        let guard = call.guard()?;
+        let call = self.call(&request, region).named(event);
         call.change(async {
             let (region, view) = self.region_after_barrier(region).await?;
             let wanted = if on { OperatorRenewal::On } else { OperatorRenewal::Off };

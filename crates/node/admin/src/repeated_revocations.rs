@@ -31,7 +31,7 @@ impl AdminService {
             Some(Operation::ChangeRevocationAdvice(_)) => "ChangeRevocationAdvice",
             _ => "RepeatRevocations",
         };
-        let call = self.call(&request, name, &input.region).with("source", &input.source);
+        let call = self.call(&request, &input.region).named(name).with("source", &input.source);
         call.change(async {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             let mut operation = operation.ok_or_else(no_revocation)?;
@@ -56,7 +56,7 @@ impl AdminService {
         request: Request<DismissRevocationsRequest>,
     ) -> Result<Response<DismissRevocationsResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "DismissRevocations", &input.region);
+        let call = self.call(&request, &input.region);
         call.change(async {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             let removed = view.left_revocations().to_vec();

@@ -1,6 +1,6 @@
 //! Decides which remote operator may make which call of the admin API.
 //!
-//! The listener asks here before it routes a call, so a call that [`CALLS`] lacks is closed to readers.
+//! The listener asks here before it routes a call, so an unknown call is closed to readers.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,9 @@ use keystead_region::clock;
 use keystead_region::credential_uses::CertificateOwner;
 use tonic::Status;
 
-use self::Access::{Change, Read, ReadOrChange};
+use crate::access::Access::Change;
+use crate::access::{Declaration, Role, only_reads};
+use crate::calls::CALLS;
 use crate::renewal::PresentedCertificate;
 use crate::service::AdminService;
 
@@ -17,106 +19,11 @@ const PACKAGE_PREFIX: &str = "/keystead.admin.v1.";
 /// How long a call waits to learn of the latest exclusions.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a certificate makes of its holder. An operator on the Unix socket has no role, and all rights.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
-    Operator,
-    Reader,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Access {
-    Read,
-    /// The request decides. A reader is refused when the handler begins a change.
-    ReadOrChange,
-    /// The call changes something, or gives out a secret or a backup.
-    Change,
-}
-
-const CALLS: &[(&str, Access)] = &[
-    ("Admin/Status", Read),
-    ("Admin/Health", Read),
-    ("Admin/Members", Read),
-    ("Admin/Promote", Change),
-    ("Admin/Remove", Change),
-    ("Admin/TransferLeadership", Change),
-    ("Admin/IssueNodeCertificate", Change),
-    ("Admin/CreateJoinToken", Change),
-    ("Admin/RotateAuthority", ReadOrChange),
-    ("Admin/Repair", Change),
-    ("Admin/ListClockLeaps", Read),
-    ("Admin/ConfirmTime", Change),
-    ("Admin/ResetTime", Change),
-    ("Admin/CreateAccount", Change),
-    ("Admin/ListAccounts", Read),
-    ("Admin/SetAccountSuspended", Change),
-    ("Admin/RevokeSessions", Change),
-    ("Admin/AddService", Change),
-    ("Admin/ListServices", Read),
-    ("Admin/SetServiceSuspended", Change),
-    ("Admin/CreateServiceKey", Change),
-    ("Admin/DeleteServiceKey", Change),
-    // The first call creates the keys of the Region.
-    ("Admin/ShowRegion", Change),
-    ("Admin/AddRegionPeer", Change),
-    ("Admin/RemoveRegionPeer", Change),
-    ("Admin/ListRegionPeers", Read),
-    ("Admin/FailOver", ReadOrChange),
-    ("Admin/ReportRegions", Read),
-    ("Admin/PlanDeclared", Read),
-    ("Admin/ApplyDeclared", Change),
-    ("Admin/Explain", Read),
-    ("Admin/WhoCan", Read),
-    ("Admin/ErasureStatus", Read),
-    ("Admin/Report", Read),
-    ("Admin/RecordDrill", Change),
-    ("Admin/ShowSetup", Read),
-    ("Admin/AcceptSettings", Change),
-    ("Admin/AcknowledgeDisk", Change),
-    ("Admin/AcknowledgeAuditGap", Change),
-    ("Admin/WithdrawKey", Change),
-    ("Admin/Audit", ReadOrChange),
-    ("Admin/Review", Read),
-    ("Admin/Credentials", ReadOrChange),
-    ("RootOfTrust/SealStatus", Read),
-    ("RootOfTrust/Unseal", Change),
-    ("RootOfTrust/SealNode", Change),
-    ("RootOfTrust/AddSeal", Change),
-    ("RootOfTrust/ConfirmSeal", Change),
-    ("RootOfTrust/RemoveSeals", Change),
-    ("RootOfTrust/DomainKeyStatus", Read),
-    ("RootOfTrust/RotateDomainKey", Change),
-    ("RootOfTrust/PrepareRoot", Change),
-    ("RootOfTrust/RotateRoot", Change),
-    ("RootOfTrust/BreakGlass", Change),
-    ("RootOfTrust/CreateBackup", Change),
-    ("RootOfTrust/BackupSchedule", Read),
-    ("RootOfTrust/SalvageKey", Change),
-    ("RootOfTrust/RepeatRevocations", Change),
-    ("RootOfTrust/DismissRevocations", Change),
-    ("RootOfTrust/ChooseHistory", Change),
-    ("Operators/ListExcludedOperators", Read),
-    ("Operators/SetOperatorExcluded", Change),
-    // It gives the caller only what the caller has, for longer.
-    ("Operators/RenewCertificate", Read),
-    ("Operators/SetOperatorRenewal", Change),
-    ("Operators/DualControlStatus", Read),
-    ("Operators/SetDualControl", Change),
-    ("Operators/Approve", Change),
-    ("Operators/CancelApproval", Change),
-    ("Operators/CollectShare", Change),
-];
-
-/// Returns the name of the method and its class.
-fn classify(path: &str) -> (&'static str, Access) {
-    let call = path.strip_prefix(PACKAGE_PREFIX);
-    let known = CALLS.iter().find(|(name, _)| Some(*name) == call);
-    let known = known.and_then(|(name, access)| Some((name.split_once('/')?.1, *access)));
-    known.unwrap_or(("Unknown", Change))
-}
-
-pub(crate) fn only_reads() -> Status {
-    Status::permission_denied("this certificate is a reader's, which cannot make this call")
+/// Returns the declaration of the call with this path.
+fn classify(path: &str) -> Declaration {
+    let call = path.strip_prefix(PACKAGE_PREFIX).and_then(|call| call.split_once('/'));
+    let known = CALLS.iter().find(|(service, known)| call == Some((service, known.method)));
+    known.map_or(Declaration::UNKNOWN, |(_, declaration)| *declaration)
 }
 
 impl AdminService {
@@ -128,7 +35,7 @@ impl AdminService {
         certificate: Option<&PresentedCertificate>,
         path: &str,
     ) -> Result<(), Status> {
-        let (method, access) = classify(path);
+        let Declaration { method, access } = classify(path);
         let refusal = match self.check_not_excluded(operator).await {
             Err(refusal) => refusal,
             Ok(()) if certificate.is_some_and(PresentedCertificate::is_unknown_renewal) => {
@@ -221,7 +128,10 @@ mod tests {
 
     #[test]
     fn every_call_of_the_admin_api_is_classified_once() {
-        let mut classified = Vec::from_iter(CALLS.iter().map(|(name, _)| *name));
+        let mut classified = CALLS
+            .iter()
+            .map(|(service, call)| format!("{service}/{}", call.method))
+            .collect::<Vec<_>>();
         let mut declared = declared_calls();
         classified.sort_unstable();
         declared.sort_unstable();
@@ -230,10 +140,10 @@ mod tests {
 
     #[test]
     fn an_unknown_call_counts_as_a_change() {
-        assert_eq!(classify("/keystead.admin.v1.Admin/Status"), ("Status", Read));
+        assert_eq!(classify("/keystead.admin.v1.Admin/Status").method, "Status");
         for path in ["/keystead.admin.v1.Admin/New", "/keystead.admin.v1.Admin/Status/", "/Status"]
         {
-            assert_eq!(classify(path), ("Unknown", Change));
+            assert_eq!(classify(path), Declaration { method: "Unknown", access: Change });
         }
     }
 }

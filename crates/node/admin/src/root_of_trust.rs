@@ -8,7 +8,6 @@ use futures::stream::BoxStream;
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::break_glass_request::What;
-use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_audit::Parameters;
 use keystead_background::spawn_blocking;
 use keystead_crypto::fips;
@@ -26,9 +25,9 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
+use crate::approval::Guard;
 use crate::audited::{describe_result, describe_secrets};
 use crate::errors::{change_failed, seal_change_failed};
-use crate::forwarding::forward_to_handlers;
 use crate::guarded::Guarded;
 use crate::operator_tls::check_operator_name;
 use crate::service::AdminService;
@@ -37,35 +36,15 @@ use crate::{backup_status, break_glass, history_choice, salvage};
 /// How long a call tries to open the seals if it needs the result only to add warnings.
 const SEAL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-forward_to_handlers! {
-    impl RootOfTrust;
-    type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
-    fn seal_status(proto::SealStatusRequest) -> proto::SealStatusResponse;
-    fn unseal(proto::UnsealRequest) -> proto::UnsealResponse;
-    fn seal_node(proto::SealNodeRequest) -> proto::SealNodeResponse;
-    fn add_seal(proto::AddSealRequest) -> proto::AddSealResponse;
-    fn confirm_seal(proto::ConfirmSealRequest) -> proto::ConfirmSealResponse;
-    fn remove_seals(proto::RemoveSealsRequest) -> proto::RemoveSealsResponse;
-    fn domain_key_status(proto::DomainKeyStatusRequest) -> proto::DomainKeyStatusResponse;
-    fn rotate_domain_key(proto::RotateDomainKeyRequest) -> proto::RotateDomainKeyResponse;
-    fn prepare_root(proto::PrepareRootRequest) -> proto::PrepareRootResponse;
-    fn rotate_root(proto::RotateRootRequest) -> proto::RotateRootResponse;
-    fn break_glass(proto::BreakGlassRequest) -> proto::BreakGlassResponse;
-    fn salvage_key(proto::SalvageKeyRequest) -> proto::SalvageKeyResponse;
-    fn repeat_revocations(proto::RepeatRevocationsRequest) -> proto::RepeatRevocationsResponse;
-    fn dismiss_revocations(proto::DismissRevocationsRequest) -> proto::DismissRevocationsResponse;
-    fn choose_history(proto::ChooseHistoryRequest) -> proto::ChooseHistoryResponse;
-    fn backup_schedule(proto::BackupScheduleRequest) -> proto::BackupScheduleResponse;
-    fn create_backup(proto::CreateBackupRequest) -> <AdminService as RootOfTrust>::CreateBackupStream;
-}
+pub(crate) type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
 
 impl AdminService {
-    async fn seal_status(
+    pub(crate) async fn seal_status(
         &self,
         request: Request<proto::SealStatusRequest>,
     ) -> Result<Response<proto::SealStatusResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "SealStatus", &input.region);
+        let call = self.call(&request, &input.region);
         call.read(async {
             let waiting = self.unseal_gate().and_then(|unsealer| unsealer.sealed_status());
             let seals = match &waiting {
@@ -91,11 +70,11 @@ impl AdminService {
         .await
     }
 
-    async fn unseal(
+    pub(crate) async fn unseal(
         &self,
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
-        let call = self.call(&request, "Unseal", "");
+        let call = self.call(&request, "");
         let secret = request.into_inner().secret.map(Zeroizing::new);
         call.change(async {
             let progress = self.offer_secret(secret).await?;
@@ -117,11 +96,11 @@ impl AdminService {
         .await
     }
 
-    async fn seal_node(
+    pub(crate) async fn seal_node(
         &self,
         request: Request<proto::SealNodeRequest>,
     ) -> Result<Response<proto::SealNodeResponse>, Status> {
-        let call = self.call(&request, "SealNode", "");
+        let call = self.call(&request, "");
         call.change(async {
         for region in self.readiness.regions().unwrap_or_default() {
             let view = region.server.view();
@@ -147,17 +126,17 @@ impl AdminService {
 }).await
     }
 
-    async fn add_seal(
+    pub(crate) async fn add_seal(
         &self,
         request: Request<proto::AddSealRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         let input = request.get_ref();
         let call = self
-            .call(&request, "AddSeal", &input.region)
+            .call(&request, &input.region)
             .with("kind", seal_kind_name(input.kind.as_ref()))
             .with("holders", input.holders.join(","))
             .with_flag("prepare", input.prepare);
-        let guard = call.guard()?;
         call.change(async move {
             let input = request.into_inner();
             let can_have_holders = input.prepare && matches!(input.kind, Some(Kind::Shares(_)));
@@ -190,12 +169,12 @@ impl AdminService {
         .await
     }
 
-    async fn confirm_seal(
+    pub(crate) async fn confirm_seal(
         &self,
         request: Request<proto::ConfirmSealRequest>,
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "ConfirmSeal", &input.region);
+        let call = self.call(&request, &input.region);
         call.change(async move {
             let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
             let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
@@ -209,13 +188,13 @@ impl AdminService {
         .await
     }
 
-    async fn remove_seals(
+    pub(crate) async fn remove_seals(
         &self,
         request: Request<proto::RemoveSealsRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::RemoveSealsResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "RemoveSeals", &input.region);
-        let guard = call.guard()?;
+        let call = self.call(&request, &input.region);
         call.change(async move {
             let proto::RemoveSealsRequest { region, seals, careful, secrets } =
                 request.into_inner();
@@ -247,12 +226,12 @@ impl AdminService {
         .await
     }
 
-    async fn domain_key_status(
+    pub(crate) async fn domain_key_status(
         &self,
         request: Request<proto::DomainKeyStatusRequest>,
     ) -> Result<Response<proto::DomainKeyStatusResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "DomainKeyStatus", &input.region);
+        let call = self.call(&request, &input.region);
         call.read(async {
             let region = Arc::clone(self.region(&input.region)?);
             let root_epoch = region.keyring().root_epoch();
@@ -272,12 +251,12 @@ impl AdminService {
         .await
     }
 
-    async fn rotate_domain_key(
+    pub(crate) async fn rotate_domain_key(
         &self,
         request: Request<proto::RotateDomainKeyRequest>,
     ) -> Result<Response<proto::RotateDomainKeyResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "RotateDomainKey", &input.region);
+        let call = self.call(&request, &input.region);
         call.change(async {
             let region = self.region(&input.region)?;
             rewrap::rotate_domain_key(region).await.map_err(change_failed)?;
@@ -286,17 +265,17 @@ impl AdminService {
         .await
     }
 
-    async fn prepare_root(
+    pub(crate) async fn prepare_root(
         &self,
         request: Request<proto::PrepareRootRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::PrepareRootResponse>, Status> {
         let input = request.get_ref();
         let call = self
-            .call(&request, "PrepareRoot", &input.region)
+            .call(&request, &input.region)
             .with_flag("shares", input.shares.is_some())
             .with_flag("passphrase", input.passphrase.is_some())
             .with("holders", input.holders.join(","));
-        let guard = call.guard()?;
         call.change(async move {
             let input = request.into_inner();
             let shares = input.shares.map(share_counts).transpose()?;
@@ -320,12 +299,12 @@ impl AdminService {
         .await
     }
 
-    async fn rotate_root(
+    pub(crate) async fn rotate_root(
         &self,
         request: Request<proto::RotateRootRequest>,
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "RotateRoot", &input.region);
+        let call = self.call(&request, &input.region);
         let rotated = call.change(async {
             let proto::RotateRootRequest { region, id } = input.clone();
             let ServedRegion { server, prepared_seal_changes: prepared, .. } =
@@ -341,9 +320,10 @@ impl AdminService {
         Ok(response)
     }
 
-    async fn break_glass(
+    pub(crate) async fn break_glass(
         &self,
         request: Request<proto::BreakGlassRequest>,
+        guard: Guard<'_>,
     ) -> Result<Response<proto::BreakGlassResponse>, Status> {
         let input = request.get_ref();
         let (target, name) = match &input.what {
@@ -351,8 +331,7 @@ impl AdminService {
             Some(What::AccountRoot(account)) => ("accountRoot", account.as_str()),
             None => ("", ""),
         };
-        let call = self.call(&request, "BreakGlass", &input.region).with(target, name);
-        let guard = call.guard()?;
+        let call = self.call(&request, &input.region).with(target, name);
         call.change(async move {
             let proto::BreakGlassRequest { region, secrets, what, may_delete } =
                 request.into_inner();
@@ -375,25 +354,25 @@ impl AdminService {
         .await
     }
 
-    async fn salvage_key(
+    pub(crate) async fn salvage_key(
         &self,
         request: Request<proto::SalvageKeyRequest>,
     ) -> Result<Response<proto::SalvageKeyResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "SalvageKey", &input.region).with("source", &input.source);
+        let call = self.call(&request, &input.region).with("source", &input.source);
         call.change(async {
             salvage::add_key(self.region(&input.region)?, &input.sealed_key).await
         })
         .await
     }
 
-    async fn choose_history(
+    pub(crate) async fn choose_history(
         &self,
         request: Request<proto::ChooseHistoryRequest>,
     ) -> Result<Response<proto::ChooseHistoryResponse>, Status> {
         let input = request.get_ref();
         let chosen = Incarnation(input.incarnation);
-        let call = self.call(&request, "ChooseHistory", &input.region).with("incarnation", chosen);
+        let call = self.call(&request, &input.region).with("incarnation", chosen);
         call.change(async {
             let (region, view) = self.region_after_barrier(&input.region).await?;
             history_choice::record(&region, &view, chosen, &input.choice).await
@@ -401,23 +380,22 @@ impl AdminService {
         .await
     }
 
-    async fn backup_schedule(
+    pub(crate) async fn backup_schedule(
         &self,
         request: Request<proto::BackupScheduleRequest>,
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
         let input = request.get_ref();
-        let call = self.call(&request, "BackupSchedule", &input.region);
+        let call = self.call(&request, &input.region);
         call.read(async { backup_status::describe(self.served_region(&input.region)?).await }).await
     }
 
-    async fn create_backup(
+    pub(crate) async fn create_backup(
         &self,
         request: Request<proto::CreateBackupRequest>,
-    ) -> Result<Response<<Self as RootOfTrust>::CreateBackupStream>, Status> {
+        guard: Guard<'_>,
+    ) -> Result<Response<CreateBackupStream>, Status> {
         let input = request.get_ref();
-        let call =
-            self.call(&request, "CreateBackup", &input.region).with_flag("local", input.local);
-        let guard = call.guard()?;
+        let call = self.call(&request, &input.region).with_flag("local", input.local);
         call.change(async {
             let proto::CreateBackupRequest { region, local } = input;
             // A removed seal opens a backup too, until the root key is rotated. The user of the

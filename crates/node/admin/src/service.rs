@@ -8,10 +8,11 @@ use keystead_audit::AuditTrail;
 use keystead_background::spawn_blocking;
 use keystead_lifecycle::seals::{FailedAttempts, UnsealGate};
 use keystead_region::region::RegionServer;
-use keystead_review_api::{GetNodeHealth, Operation};
+use keystead_review_api::GetNodeHealth;
 use keystead_server::review::explain::{ExplainError, Explainer};
 use keystead_server::{Readiness, ServedRegion, review};
 use keystead_state_machine::View;
+use keystead_types::JsonOperation;
 use parking_lot::Mutex;
 use tonic::Status;
 

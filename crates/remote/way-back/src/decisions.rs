@@ -208,9 +208,10 @@ mod tests {
     /// A test of the crate `admin` compares that list with the protos.
     #[test]
     fn every_call_of_the_admin_api_that_changes_something_has_a_decision() {
-        let rights = std::fs::read_to_string("../../node/admin/src/rights.rs").unwrap();
-        let changing = rights.lines().filter(|line| line.ends_with("Change),"));
-        let calls = Vec::from_iter(changing.filter_map(|line| line.split(['/', '"']).nth(2)));
+        let table = std::fs::read_to_string("../../node/admin/src/calls.rs").unwrap();
+        let rows = table.lines().filter_map(|line| line.trim().split_once(',')?.0.split_once(": "));
+        let changing = rows.filter(|(_, access)| ["Change", "ReadOrChange"].contains(access));
+        let calls: Vec<_> = changing.map(|(method, _)| method).collect();
         assert!(calls.contains(&"BreakGlass"), "the list of calls has another form");
         let undecided = Vec::from_iter(calls.into_iter().filter(|call| !is_decided(call)));
         assert!(undecided.is_empty(), "add the way back from {undecided:?} to DECISIONS");
