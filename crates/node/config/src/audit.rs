@@ -9,11 +9,9 @@ use keystead_net::bearer_secrets::parse_secure_url;
 use keystead_object_store::{Location, S3Location};
 
 use crate::read::{SettingsReader, parse_duration, parse_size};
+use crate::settings::{self};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
-const DEFAULT_DELIVERY_INTERVAL: Duration = Duration::from_secs(300);
 const MIN_MAX_BYTES: u64 = 1 << 20;
-const DEFAULT_ROTATED_FILES: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditConfig {
@@ -82,7 +80,8 @@ impl AuditConfig {
 }
 
 pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
-    let (directory, plain_file) = (read.path("audit", "directory")?, read.path("audit", "path")?);
+    let (directory, plain_file) =
+        (read.path(settings::AUDIT_DIRECTORY)?, read.path(settings::AUDIT_PATH)?);
     if directory.is_none() && plain_file.is_none() {
         bail!("audit.directory is missing; a node needs it or audit.path");
     }
@@ -90,14 +89,17 @@ pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
         directory != plain_file,
         "audit.path is a file, so it must differ from audit.directory"
     );
-    let keep_for = read.parse_with("audit", "keep_for", parse_retention)?.unwrap_or(90 * DAY);
-    let keep_changes_for = read.parse_with("audit", "keep_changes_for", parse_retention)?;
-    let keep_changes_for = keep_changes_for.unwrap_or(keep_for.max(3650 * DAY));
+    let keep_for = read.parse_or_default(settings::AUDIT_KEEP_FOR, parse_retention)?;
+    let mut keep_changes_for =
+        read.parse_or_default(settings::AUDIT_KEEP_CHANGES_FOR, parse_retention)?;
+    if !read.is_set(settings::AUDIT_KEEP_CHANGES_FOR) {
+        keep_changes_for = keep_changes_for.max(keep_for);
+    }
     ensure!(
         keep_changes_for >= keep_for,
         "audit.keep_changes_for must not be shorter than audit.keep_for"
     );
-    let drops_at_limit = read.parse_with("audit", "when_full", |text| match text {
+    let drops_at_limit = read.parse_or_default(settings::AUDIT_WHEN_FULL, |text| match text {
         "drop_oldest" => Ok(true),
         "stop" => Ok(false),
         _ => bail!("expected \"drop_oldest\" or \"stop\""),
@@ -106,12 +108,12 @@ pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
         rotation: read_rotation(read, plain_file.is_some())?,
         directory,
         plain_file,
-        max_size: read.parse_with("audit", "max_size", parse_size_limit)?,
+        max_size: read.parse_with(settings::AUDIT_MAX_SIZE, parse_size_limit)?,
         keep_for,
         keep_changes_for,
-        drops_at_limit: drops_at_limit.unwrap_or(true),
-        drops_for_space: read.flag("audit", "drop_for_space")?,
-        syncs_before_reply: read.flag("audit", "sync_before_reply")?,
+        drops_at_limit,
+        drops_for_space: read.flag(settings::AUDIT_DROP_FOR_SPACE)?,
+        syncs_before_reply: read.flag(settings::AUDIT_SYNC_BEFORE_REPLY)?,
         delivery: read_delivery(read)?,
     })
 }
@@ -133,23 +135,24 @@ fn parse_size_limit(text: &str) -> Result<SizeLimit> {
 }
 
 fn read_rotation(read: &SettingsReader, has_file: bool) -> Result<Option<Rotation>> {
-    let keep = read.number("audit", "rotate_keep")?;
-    let Some(bytes) = read.parse_with("audit", "rotate_at", parse_size)? else {
-        ensure!(keep.is_none(), "audit.rotate_keep needs audit.rotate_at");
+    let keep = read.number_or_default(settings::AUDIT_ROTATE_KEEP)?;
+    let Some(bytes) = read.parse_with(settings::AUDIT_ROTATE_AT, parse_size)? else {
+        ensure!(
+            !read.is_set(settings::AUDIT_ROTATE_KEEP),
+            "audit.rotate_keep needs audit.rotate_at"
+        );
         return Ok(None);
     };
     ensure!(has_file, "audit.rotate_at needs audit.path, the file that is rotated");
     ensure!(bytes >= 64 * 1024, "audit.rotate_at must be at least 64KiB");
-    ensure!(
-        keep != Some(0),
-        "audit.rotate_keep must be at least 1, so that a shipper can finish a file"
-    );
-    Ok(Some(Rotation { bytes, keep: keep.unwrap_or(DEFAULT_ROTATED_FILES) }))
+    ensure!(keep != 0, "audit.rotate_keep must be at least 1, so that a shipper can finish a file");
+    Ok(Some(Rotation { bytes, keep }))
 }
 
 fn read_delivery(read: &SettingsReader) -> Result<Option<(S3Location, Duration)>> {
-    let Some(place) = read.text("audit", "deliver_to")? else { return Ok(None) };
-    let (region, endpoint) = (read.text("audit", "s3_region")?, read.text("audit", "s3_endpoint")?);
+    let Some(place) = read.text(settings::AUDIT_DELIVER_TO)? else { return Ok(None) };
+    let (region, endpoint) =
+        (read.text(settings::AUDIT_S3_REGION)?, read.text(settings::AUDIT_S3_ENDPOINT)?);
     if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
         bail!("audit.s3_endpoint = {url:?} must use https, or http on the loopback address");
     }
@@ -158,9 +161,7 @@ fn read_delivery(read: &SettingsReader) -> Result<Option<(S3Location, Duration)>
     let Some(Location::S3(location)) = Location::parse(&place, region, endpoint) else {
         bail!("audit.deliver_to: {place:?} is not s3://BUCKET/PREFIX");
     };
-    let interval = read
-        .parse_with("audit", "deliver_every", parse_duration)?
-        .unwrap_or(DEFAULT_DELIVERY_INTERVAL);
+    let interval = read.duration(settings::AUDIT_DELIVER_EVERY)?;
     ensure!(
         (1..=3600).contains(&interval.as_secs()),
         "audit.deliver_every must be between 1s and 1h"

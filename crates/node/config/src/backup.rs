@@ -7,10 +7,8 @@ use anyhow::{Context, Result, bail, ensure};
 use keystead_backups::destination::CopyDestination;
 use keystead_net::bearer_secrets::parse_secure_url;
 
-use crate::read::{SettingsReader, expand_home, parse_duration};
-
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-const DEFAULT_KEPT: usize = 7;
+use crate::read::{SettingsReader, expand_home};
+use crate::settings::{self, Setting};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupConfig {
@@ -25,27 +23,27 @@ pub struct BackupConfig {
 }
 
 pub(crate) fn read_backup_store(read: &SettingsReader) -> Result<(Option<String>, Option<String>)> {
-    let endpoint = read.text("backup", "s3_endpoint")?;
+    let endpoint = read.text(settings::BACKUP_S3_ENDPOINT)?;
     if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
         bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
     }
-    Ok((read.text("backup", "s3_region")?, endpoint))
+    Ok((read.text(settings::BACKUP_S3_REGION)?, endpoint))
 }
 
 pub(crate) fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>> {
-    let interval = read.parse_with("backup", "every", parse_duration)?.unwrap_or(DEFAULT_INTERVAL);
-    let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_KEPT);
+    let interval = read.duration(settings::BACKUP_EVERY)?;
+    let keep = read.number_or_default(settings::BACKUP_KEEP)?;
     if interval.is_zero() || keep == 0 {
         bail!("backup.every and backup.keep must be greater than zero");
     }
     let (folder, copy_destinations) =
-        (read.path("backup", "folder")?, read_places(read, "copy_to")?);
+        (read.path(settings::BACKUP_FOLDER)?, read_places(read, settings::BACKUP_COPY_TO)?);
     if folder.is_none() && !copy_destinations.is_empty() {
         bail!("backup.copy_to needs backup.folder, where the backups are created and tested");
     }
-    let mut archive_destinations = read_places(read, "archive_to")?;
-    let archives_before_use = read.flag("backup", "archive_before_use")?;
-    if read.flag("backup", "archive")? {
+    let mut archive_destinations = read_places(read, settings::BACKUP_ARCHIVE_TO)?;
+    let archives_before_use = read.flag(settings::BACKUP_ARCHIVE_BEFORE_USE)?;
+    if read.flag(settings::BACKUP_ARCHIVE)? {
         if archive_destinations.is_empty() {
             archive_destinations.clone_from(&copy_destinations);
         }
@@ -71,7 +69,7 @@ pub(crate) fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>
     }))
 }
 
-fn read_places(read: &SettingsReader, name: &str) -> Result<Vec<CopyDestination>> {
+fn read_places(read: &SettingsReader, setting: Setting) -> Result<Vec<CopyDestination>> {
     let (region, endpoint) = read_backup_store(read)?;
     let place = |text: String| {
         let text = if text.starts_with("s3://") {
@@ -82,8 +80,8 @@ fn read_places(read: &SettingsReader, name: &str) -> Result<Vec<CopyDestination>
         let is_known = text.starts_with("s3://") || Path::new(&text).is_absolute();
         let read = CopyDestination::parse(text.clone(), region.clone(), endpoint.clone());
         read.filter(|_| is_known).with_context(|| {
-            format!("backup.{name}: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
+            format!("{setting}: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
         })
     };
-    read.string_list("backup", name)?.into_iter().map(place).collect()
+    read.string_list(setting)?.into_iter().map(place).collect()
 }

@@ -17,14 +17,10 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{
-    Setting, SettingsReader, env_var, expand_home, parse_duration, parse_string_list,
-};
-use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
+use super::read::{SettingsReader, env_var, expand_home, parse_duration, parse_string_list};
+use super::settings::{self, Setting};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
-const DEFAULT_PROXY_TIMEOUT: Duration = Duration::from_millis(250);
-const DEFAULT_HSM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The unparsed settings. The files that they name are read later, and only by a node.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,20 +35,17 @@ impl ExternalConfig {
         Ok(Self {
             proxies: read.tables("xks_proxy").cloned().collect(),
             hsms: read.tables("hsm").cloned().collect(),
-            attestation_ca_file: read.path("attestation", "ca_file")?,
+            attestation_ca_file: read.path(settings::ATTESTATION_CA_FILE)?,
         })
     }
 
     /// Loads the settings from the environment and an optional file, which may only use `SECTIONS`.
     pub fn load(path: Option<&Path>) -> Result<Self> {
-        let own = |keys: &[Setting]| -> Vec<Setting> {
-            keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
-        };
         let text = path.map(keystead_files::text::read).transpose()?.unwrap_or_default();
         Self::read(&SettingsReader::new(
             &text,
-            &own(SETTINGS),
-            &own(TABLE_ARRAY_SETTINGS),
+            &settings::in_sections(settings::SETTINGS, &SECTIONS),
+            &settings::in_sections(settings::TABLE_ARRAY_SETTINGS, &SECTIONS),
             env_var,
         )?)
     }
@@ -116,7 +109,7 @@ fn parse_proxy(entry: &TableArrayEntry<'_>, region: &Region) -> Result<Proxy> {
         vpc_service: entry.text("vpc_endpoint_service")?.map(str::to_owned),
         client: PooledClient::new(trusted_cas::client_config(trusted)?, Some(name)),
         region: region.clone(),
-        timeout: entry.timeout(DEFAULT_PROXY_TIMEOUT)?,
+        timeout: entry.timeout(settings::XKS_PROXY_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }
@@ -145,7 +138,7 @@ fn parse_hsm(entry: &TableArrayEntry<'_>) -> Result<Hsm> {
         token: Token { module, label: entry.required_text("token")?.to_owned() },
         user: user.map(str::to_owned),
         trust_anchor: trust_anchor.transpose()?,
-        timeout: entry.timeout(DEFAULT_HSM_TIMEOUT)?,
+        timeout: entry.timeout(settings::HSM_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }
@@ -181,11 +174,13 @@ impl TableArrayEntry<'_> {
         self.text(name)?.map(expand_home).transpose()
     }
 
-    fn timeout(&self, default: Duration) -> Result<Duration> {
-        let name = format!("{}.timeout", self.0);
-        let timeout =
-            self.text("timeout")?.map_or(Ok(default), parse_duration).context(name.clone())?;
-        ensure!((10..=5000).contains(&timeout.as_millis()), "{name} must be between 10ms and 5s");
+    fn timeout(&self, setting: Setting) -> Result<Duration> {
+        let text = self.text(setting.name)?.or(setting.default_value()).unwrap_or_default();
+        let timeout = parse_duration(text).context(setting)?;
+        ensure!(
+            (10..=5000).contains(&timeout.as_millis()),
+            "{setting} must be between 10ms and 5s"
+        );
         Ok(timeout)
     }
 

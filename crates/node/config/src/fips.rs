@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use keystead_crypto::fips;
 
 use super::read::{SettingsReader, env_var, misspelt_env_vars};
-use super::settings::SETTINGS;
+use super::settings::{self};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FipsSettings {
@@ -15,8 +15,7 @@ pub struct FipsSettings {
 impl FipsSettings {
     /// Reads the environment variables, for commands that have no configuration file.
     pub fn from_env() -> Result<Self> {
-        let own: Vec<_> =
-            SETTINGS.iter().copied().filter(|(section, ..)| *section == "fips").collect();
+        let own = settings::in_sections(settings::SETTINGS, &["fips"]);
         // A warning could go unnoticed, and the protection would be off.
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         if let Some((name, known)) = misspelt_env_vars(&own, names).first() {
@@ -28,8 +27,8 @@ impl FipsSettings {
 
     pub(crate) fn read(read: &SettingsReader) -> Result<Self> {
         Ok(Self {
-            require_module: read.flag("fips", "require_module")?,
-            refuse_unapproved: read.flag("fips", "refuse_unapproved")?,
+            require_module: read.flag(settings::FIPS_REQUIRE_MODULE)?,
+            refuse_unapproved: read.flag(settings::FIPS_REFUSE_UNAPPROVED)?,
         })
     }
 

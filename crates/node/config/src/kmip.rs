@@ -8,6 +8,7 @@ use keystead_types::AccountId;
 
 use crate::listen;
 use crate::read::SettingsReader;
+use crate::settings::{self};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KmipConfig {
@@ -24,8 +25,8 @@ pub(crate) fn read(
     own_tls: Option<(PathBuf, PathBuf)>,
     tls: Option<&(PathBuf, PathBuf)>,
 ) -> Result<Option<KmipConfig>> {
-    let account = read.parse_with("kmip", "account", |id| Ok(id.parse()?))?;
-    let Some(listen) = listen::read_address(read, "kmip", "listen")? else {
+    let account = read.parse_with(settings::KMIP_ACCOUNT, |id| Ok(id.parse()?))?;
+    let Some(listen) = listen::read_address(read, settings::KMIP_LISTEN)? else {
         let text = "[kmip] requires kmip.listen, such as listen = \"0.0.0.0:5696\"";
         ensure!(account.is_none() && own_tls.is_none(), text);
         return Ok(None);

@@ -46,7 +46,7 @@ use keystead_telemetry::OtlpSettings;
 use keystead_types::{AccountId, Region};
 
 use read::{SettingsReader, env_var, expand_home, misspelt_env_vars, parse_size};
-use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
+use settings::{SETTINGS, Setting, TABLE_ARRAY_SETTINGS};
 
 pub use audit::AuditConfig;
 pub use backup::BackupConfig;
@@ -63,12 +63,6 @@ pub const LOCAL_CONFIG: &str = "keystead.toml";
 /// The configuration file that packages install.
 pub const SYSTEM_CONFIG: &str = "/etc/keystead/keystead.toml";
 
-const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
-const DEFAULT_USAGE_INTERVAL: Duration = Duration::from_secs(60);
-const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
-const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
-/// Most machines restart within this time.
-const DEFAULT_HEAL_AFTER: Duration = Duration::from_secs(300);
 const MIN_HEAL_AFTER: Duration = Duration::from_secs(5);
 
 /// A validated configuration.
@@ -189,7 +183,9 @@ impl Config {
                 warnings.push(format!("{seed:?} is not HOST:PORT, such as kms-0.example:9471"));
             }
         }
-        if !self.cluster.heals && self.cluster.heal_after != DEFAULT_HEAL_AFTER {
+        let usual_heal_after =
+            settings::CLUSTER_HEAL_AFTER.default_value().and_then(|text| parse_duration(text).ok());
+        if !self.cluster.heals && Some(self.cluster.heal_after) != usual_heal_after {
             warnings.push("cluster.heal_after has no effect without cluster.heal".to_owned());
         }
         let everywhere = self.member_addr.is_some_and(|address| address.ip().is_unspecified());
@@ -238,16 +234,14 @@ impl Config {
 
     fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
         let read = SettingsReader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
-        let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let tls = read_cert_and_key_paths(&read, "tls")?;
-        let clients =
-            listen::read_address(&read, "listen", "clients")?.unwrap_or_else(|| loopback(9470));
-        refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
+        let tls = read_cert_and_key_paths(&read, settings::TLS_CERTIFICATE, settings::TLS_KEY)?;
+        let clients = listen::address_or_default(&read, settings::LISTEN_CLIENTS)?;
+        refuse_plain_http(clients, tls.is_some(), read.flag(settings::LISTEN_ALLOW_PLAIN_HTTP)?)?;
         let client_authorities = client_ca::read_client_cas(&read)?;
         if tls.is_none() && !client_authorities.is_empty() {
             bail!("client_ca requires [tls]: client certificates are sent over TLS");
         }
-        let renews_tls = read.flag("tls", "renew")?;
+        let renews_tls = read.flag(settings::TLS_RENEW)?;
         if tls.is_none() && renews_tls {
             bail!("tls.renew requires tls.certificate and tls.key");
         }
@@ -255,23 +249,24 @@ impl Config {
         let has_remote_clients = !clients.ip().is_loopback() || proxies.proxy_protocol;
         let may_get_plain_http = proxies.forwarded_headers || (tls.is_none() && has_remote_clients);
         Ok(Self {
-            region: read.required_text("", "region")?.parse()?,
-            data_dir: expand_home(&read.required_text("", "data_dir")?)?,
-            name: read.text("", "name")?.map_or_else(host_name, Ok)?,
-            shutdown_grace: read
-                .parse_with("", "shutdown_grace", parse_duration)?
-                .unwrap_or(DEFAULT_SHUTDOWN_GRACE),
+            region: read.required_text(settings::REGION)?.parse()?,
+            data_dir: expand_home(&read.required_text(settings::DATA_DIR)?)?,
+            name: read.text(settings::NAME)?.map_or_else(host_name, Ok)?,
+            shutdown_grace: read.duration(settings::SHUTDOWN_GRACE)?,
             client_addr: clients,
-            monitoring_addr: listen::read_address(&read, "listen", "operations")?
-                .unwrap_or_else(|| loopback(9472)),
-            member_addr: listen::read_address(&read, "listen", "peers")?,
-            region_addr: listen::read_address(&read, "listen", "regions")?,
+            monitoring_addr: listen::address_or_default(&read, settings::LISTEN_OPERATIONS)?,
+            member_addr: listen::read_address(&read, settings::LISTEN_PEERS)?,
+            region_addr: listen::read_address(&read, settings::LISTEN_REGIONS)?,
             cluster: read_cluster(&read)?,
             timings: timings::read_timings(&read)?,
             read_consistency: read_consistency(&read)?,
             proxies,
             admin: read_admin(&read, tls.as_ref())?,
-            kmip: kmip::read(&read, read_cert_and_key_paths(&read, "kmip")?, tls.as_ref())?,
+            kmip: kmip::read(
+                &read,
+                read_cert_and_key_paths(&read, settings::KMIP_CERTIFICATE, settings::KMIP_KEY)?,
+                tls.as_ref(),
+            )?,
             tls,
             renews_tls,
             client_cas: client_authorities,
@@ -279,28 +274,23 @@ impl Config {
             backups: backup::read_backups(&read)?,
             backup_store: backup::read_backup_store(&read)?,
             audit: audit::read_audit(&read)?,
-            usage_report_interval: read_duration_in_keys_section(
+            usage_report_interval: read_duration_up_to_a_day(
                 &read,
-                "use_interval",
+                settings::KEYS_USE_INTERVAL,
                 1,
-                DEFAULT_USAGE_INTERVAL,
             )?,
-            erase_within: read_duration_in_keys_section(
-                &read,
-                "erase_within",
-                4,
-                DEFAULT_ERASE_WITHIN,
-            )?,
-            min_free_bytes: read.parse_with("storage", "min_free", parse_size)?,
+            erase_within: read_duration_up_to_a_day(&read, settings::KEYS_ERASE_WITHIN, 4)?,
+            min_free_bytes: read.parse_with(settings::STORAGE_MIN_FREE, parse_size)?,
             quotas: quotas::read_quotas(&read)?,
             oidc_issuers: oidc::read_issuers(&read)?,
             transit: transit::read(&read)?,
-            health_account: read.parse_with("health", "account", |id| Ok(id.parse()?))?,
-            jwks_account: read.parse_with("jwks", "account", |id| Ok(id.parse()?))?,
+            health_account: read.parse_with(settings::HEALTH_ACCOUNT, |id| Ok(id.parse()?))?,
+            jwks_account: read.parse_with(settings::JWKS_ACCOUNT, |id| Ok(id.parse()?))?,
             security: SecuritySettings {
-                require_token_proof: read.flag("security", "require_token_proof")?,
-                require_publish_permission: read.flag("security", "require_publish_permission")?,
-                require_tls_for_secrets: read.flag("security", "require_tls_for_secrets")?,
+                require_token_proof: read.flag(settings::SECURITY_REQUIRE_TOKEN_PROOF)?,
+                require_publish_permission: read
+                    .flag(settings::SECURITY_REQUIRE_PUBLISH_PERMISSION)?,
+                require_tls_for_secrets: read.flag(settings::SECURITY_REQUIRE_TLS_FOR_SECRETS)?,
                 may_get_plain_http,
             },
             fips: FipsSettings::read(&read)?,
@@ -319,17 +309,17 @@ pub fn path_exists(path: &str) -> bool {
 }
 
 fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
-    let heal_after = read.parse_with("cluster", "heal_after", parse_duration)?;
+    let heal_after = read.duration(settings::CLUSTER_HEAL_AFTER)?;
     let cluster = ClusterConfig {
-        advertise: read.text("cluster", "advertise")?,
-        seeds: read.string_list("cluster", "seeds")?,
-        join_secret_file: read.path("cluster", "join_secret")?,
-        bootstrap_expect: read.number("cluster", "expect")?,
-        creates_on_request: read.flag("cluster", "create_on_request")?,
-        learner: read.flag("cluster", "learner")?,
-        may_unseal_members: read.flag("cluster", "unseal_members")?,
-        heals: read.flag("cluster", "heal")?,
-        heal_after: heal_after.unwrap_or(DEFAULT_HEAL_AFTER),
+        advertise: read.text(settings::CLUSTER_ADVERTISE)?,
+        seeds: read.string_list(settings::CLUSTER_SEEDS)?,
+        join_secret_file: read.path(settings::CLUSTER_JOIN_SECRET)?,
+        bootstrap_expect: read.number(settings::CLUSTER_EXPECT)?,
+        creates_on_request: read.flag(settings::CLUSTER_CREATE_ON_REQUEST)?,
+        learner: read.flag(settings::CLUSTER_LEARNER)?,
+        may_unseal_members: read.flag(settings::CLUSTER_UNSEAL_MEMBERS)?,
+        heals: read.flag(settings::CLUSTER_HEAL)?,
+        heal_after,
     };
     if cluster.heal_after < MIN_HEAL_AFTER {
         bail!("cluster.heal_after must be at least {MIN_HEAL_AFTER:?}");
@@ -344,37 +334,36 @@ fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
 }
 
 fn read_consistency(read: &SettingsReader) -> Result<ReadConsistency> {
-    let bound = read.parse_with("reads", "bound", parse_duration)?;
-    match read.text("reads", "mode")?.as_deref() {
-        None | Some("strict") if bound.is_none() => Ok(ReadConsistency::Strict),
-        None | Some("strict") => bail!("reads.bound requires reads.mode = \"bounded\""),
-        Some("bounded") => Ok(ReadConsistency::Bounded(bound.unwrap_or(DEFAULT_READ_BOUND))),
-        Some(other) => bail!("invalid reads.mode {other:?}: must be strict or bounded"),
+    let bound = read.duration(settings::READS_BOUND)?;
+    match read.required_text(settings::READS_MODE)?.as_str() {
+        "strict" if !read.is_set(settings::READS_BOUND) => Ok(ReadConsistency::Strict),
+        "strict" => bail!("reads.bound requires reads.mode = \"bounded\""),
+        "bounded" => Ok(ReadConsistency::Bounded(bound)),
+        other => bail!("invalid reads.mode {other:?}: must be strict or bounded"),
     }
 }
 
-/// Reads a duration setting of the `[keys]` section. It must be from `least` seconds to one day.
-fn read_duration_in_keys_section(
+fn read_duration_up_to_a_day(
     read: &SettingsReader,
-    name: &str,
-    least: u64,
-    default: Duration,
+    setting: Setting,
+    min_seconds: u64,
 ) -> Result<Duration> {
-    let given = read.parse_with("keys", name, parse_duration)?.unwrap_or(default);
-    if !(Duration::from_secs(least)..=Duration::from_secs(24 * 3600)).contains(&given) {
-        bail!("keys.{name} must be between {least}s and 24h");
+    let given = read.duration(setting)?;
+    if !(Duration::from_secs(min_seconds)..=Duration::from_secs(24 * 3600)).contains(&given) {
+        bail!("{setting} must be between {min_seconds}s and 24h");
     }
     Ok(given)
 }
 
 fn read_cert_and_key_paths(
     read: &SettingsReader,
-    section: &str,
+    certificate: Setting,
+    key: Setting,
 ) -> Result<Option<(PathBuf, PathBuf)>> {
-    match (read.path(section, "certificate")?, read.path(section, "key")?) {
+    match (read.path(certificate)?, read.path(key)?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
-        _ => bail!("set both {section}.certificate and {section}.key, or neither"),
+        _ => bail!("set both {certificate} and {key}, or neither"),
     }
 }
 
@@ -382,9 +371,11 @@ fn read_admin(
     read: &SettingsReader,
     tls: Option<&(PathBuf, PathBuf)>,
 ) -> Result<Option<AdminConfig>> {
-    let (client_ca, own) =
-        (read.path("admin", "client_ca")?, read_cert_and_key_paths(read, "admin")?);
-    let Some(listen) = listen::read_address(read, "admin", "listen")? else {
+    let (client_ca, own) = (
+        read.path(settings::ADMIN_CLIENT_CA)?,
+        read_cert_and_key_paths(read, settings::ADMIN_CERTIFICATE, settings::ADMIN_KEY)?,
+    );
+    let Some(listen) = listen::read_address(read, settings::ADMIN_LISTEN)? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");
         }

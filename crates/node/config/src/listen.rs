@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use anyhow::{Context, Result};
 
 use crate::read::SettingsReader;
+use crate::settings::{self, Setting};
 
 /// Is 0 if IPv6 sockets also take IPv4. A kernel without IPv6 does not have it.
 const ONLY_IPV6_FILE: &str = "/proc/sys/net/ipv6/bindv6only";
@@ -22,17 +23,17 @@ pub fn parse_address(text: &str) -> Result<SocketAddr> {
 }
 
 /// Reads an address. With `listen.dual_stack`, `0.0.0.0` stands for all addresses.
-pub fn read_address(
-    read: &SettingsReader,
-    section: &str,
-    name: &str,
-) -> Result<Option<SocketAddr>> {
-    let address = read.parse_with(section, name, parse_address)?;
-    let is_dual = read.flag("listen", "dual_stack")?;
+pub fn read_address(read: &SettingsReader, setting: Setting) -> Result<Option<SocketAddr>> {
+    let address = read.parse_with(setting, parse_address)?;
+    let is_dual = read.flag(settings::LISTEN_DUAL_STACK)?;
     Ok(address.map(|address| match is_dual && address.ip() == Ipv4Addr::UNSPECIFIED {
         true => (all_addresses(), address.port()).into(),
         false => address,
     }))
+}
+
+pub fn address_or_default(read: &SettingsReader, setting: Setting) -> Result<SocketAddr> {
+    read_address(read, setting)?.with_context(|| format!("{setting} is missing"))
 }
 
 /// Returns `::` where that takes both families, and otherwise `0.0.0.0`.

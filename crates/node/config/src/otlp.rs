@@ -6,17 +6,18 @@ use keystead_net::bearer_secrets::parse_secure_url;
 use keystead_telemetry::OtlpSettings;
 
 use super::read::{SettingsReader, parse_duration};
+use super::settings::{self};
 
 pub fn read_otlp(read: &SettingsReader) -> Result<OtlpSettings> {
     let (ca_file, headers_file) =
-        (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
-    let interval = read.parse_with("otlp", "interval", parse_duration)?;
+        (read.path(settings::OTLP_CA_FILE)?, read.path(settings::OTLP_HEADERS_FILE)?);
+    let interval = read.parse_with(settings::OTLP_INTERVAL, parse_duration)?;
     ensure!(
         interval.is_none_or(|interval| (1..=3600).contains(&interval.as_secs())),
         "otlp.interval must be between 1s and 1h"
     );
-    let trace_one_in = read.number("otlp", "trace_one_in")?;
-    let endpoint = read.text("otlp", "endpoint")?;
+    let trace_one_in = read.number(settings::OTLP_TRACE_ONE_IN)?;
+    let endpoint = read.text(settings::OTLP_ENDPOINT)?;
     let endpoint =
         endpoint.map(|text| parse_endpoint(&text, headers_file.is_some())).transpose()?;
     Ok(OtlpSettings { endpoint, ca_file, headers_file, interval, trace_one_in })

@@ -7,20 +7,20 @@ use http::Uri;
 use keystead_net::outbound::OutboundProxy;
 
 use super::read::{SettingsReader, env_var};
-use super::settings::SETTINGS;
+use super::settings::{self};
 
 /// Reads the proxy from the environment variables, for commands that have no configuration file.
 pub fn outbound_proxy_from_env() -> Result<Option<OutboundProxy>> {
-    let own = SETTINGS.iter().filter(|(section, ..)| *section == "outbound");
-    read_proxy(&SettingsReader::new("", &own.copied().collect::<Vec<_>>(), &[], env_var)?)
+    let own = settings::in_sections(settings::SETTINGS, &["outbound"]);
+    read_proxy(&SettingsReader::new("", &own, &[], env_var)?)
 }
 
 /// Reads `[outbound]`. Returns `None` if it has no proxy.
 pub fn read_proxy(read: &SettingsReader) -> Result<Option<OutboundProxy>> {
-    let entries = read.string_list("outbound", "no_proxy")?;
+    let entries = read.string_list(settings::OUTBOUND_NO_PROXY)?;
     let exceptions: Vec<_> =
         entries.iter().map(|entry| parse_exception(entry)).collect::<Result<_>>()?;
-    let Some(text) = read.text("outbound", "proxy")? else { return Ok(None) };
+    let Some(text) = read.text(settings::OUTBOUND_PROXY)? else { return Ok(None) };
     // This error does not quote the URL, which may contain a password.
     let url = parse_url(text.trim()).context(
         "outbound.proxy must be http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, with \

@@ -4,10 +4,11 @@ use anyhow::{Context, Result, ensure};
 use keystead_net::proxies::ProxyOptions;
 
 use super::read::SettingsReader;
+use super::settings::{self};
 
 /// Reads the trusted proxies. By default there are none.
 pub fn read_proxies(read: &SettingsReader) -> Result<ProxyOptions> {
-    let trusted = read.string_list("proxies", "trusted")?;
+    let trusted = read.string_list(settings::PROXIES_TRUSTED)?;
     let trusted = trusted.iter().map(|text| {
         text.parse().with_context(|| {
             format!("proxies.trusted: {text:?} is not an IP address or CIDR range")
@@ -15,8 +16,8 @@ pub fn read_proxies(read: &SettingsReader) -> Result<ProxyOptions> {
     });
     let options = ProxyOptions {
         trusted_networks: trusted.collect::<Result<_>>()?,
-        proxy_protocol: read.flag("proxies", "protocol")?,
-        forwarded_headers: read.flag("proxies", "forwarded")?,
+        proxy_protocol: read.flag(settings::PROXIES_PROTOCOL)?,
+        forwarded_headers: read.flag(settings::PROXIES_FORWARDED)?,
     };
     let forwards_address = options.proxy_protocol || options.forwarded_headers;
     ensure!(

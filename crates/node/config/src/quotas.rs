@@ -10,6 +10,7 @@ use keystead_state_machine::Quotas as ResourceQuotas;
 use toml::{Table, Value};
 
 use super::read::SettingsReader;
+use super::settings::{self, Setting};
 
 /// The largest number of keys that has been tested.
 const MAX_KEYS: usize = 1_000_000;
@@ -17,23 +18,21 @@ const MAX_KEYS: usize = 1_000_000;
 /// Reads the quotas. Resource quotas default to those of AWS, request quotas to generous rates.
 pub fn read_quotas(read: &SettingsReader) -> Result<Quotas> {
     let aws = ResourceQuotas::default();
-    let quota = |name, unless_set, most| {
-        let quota = read.number("quotas", name)?.unwrap_or(unless_set);
-        ensure!((1..=most).contains(&quota), "quotas.{name} must be between 1 and {most}");
+    let quota = |setting: Setting, most| {
+        let quota = read.number_or_default(setting)?;
+        ensure!((1..=most).contains(&quota), "{setting} must be between 1 and {most}");
         Ok(quota)
     };
-    let at_most = |name, aws| quota(name, aws, aws);
     Ok(Quotas {
         resources: ResourceQuotas {
-            keys_per_account: quota("keys_per_account", aws.keys_per_account, MAX_KEYS)?,
-            aliases_per_key: at_most("aliases_per_key", aws.aliases_per_key)?,
-            grants_per_key: at_most("grants_per_key", aws.grants_per_key)?,
-            tags_per_key: at_most("tags_per_key", aws.tags_per_key)?,
+            keys_per_account: quota(settings::QUOTAS_KEYS_PER_ACCOUNT, MAX_KEYS)?,
+            aliases_per_key: quota(settings::QUOTAS_ALIASES_PER_KEY, aws.aliases_per_key)?,
+            grants_per_key: quota(settings::QUOTAS_GRANTS_PER_KEY, aws.grants_per_key)?,
+            tags_per_key: quota(settings::QUOTAS_TAGS_PER_KEY, aws.tags_per_key)?,
         },
-        max_policy_bytes: at_most("policy_size", MAX_KEY_POLICY_BYTES)?,
+        max_policy_bytes: quota(settings::QUOTAS_POLICY_SIZE, MAX_KEY_POLICY_BYTES)?,
         stored_keys_per_key: quota(
-            "stored_keys_per_key",
-            Quotas::default().stored_keys_per_key,
+            settings::QUOTAS_STORED_KEYS_PER_KEY,
             keystead_state_machine::limits::STORED_KEYS_PER_KEY.count as usize,
         )?,
         requests: read_request_quotas(read)?,
@@ -75,7 +74,7 @@ fn parse_rates(table: &Table, mut rates: Rates) -> Result<Rates> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Config, TABLE_ARRAY_SETTINGS};
+    use super::super::Config;
     use super::*;
 
     fn parse(more: &str) -> Result<Quotas> {
@@ -123,10 +122,8 @@ mod tests {
     #[test]
     fn every_request_class_has_a_quota_setting() {
         for class in Class::ALL {
-            let known = |(list, name, _): &(&str, &str, &str)| {
-                (*list, *name) == ("request_quota", class.name())
-            };
-            assert!(TABLE_ARRAY_SETTINGS.iter().any(known), "{}", class.name());
+            let name = format!("request_quota.{}", class.name());
+            assert!(Setting::find(&name).is_some(), "{name}");
         }
     }
 }

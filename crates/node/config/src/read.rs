@@ -6,24 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use toml::{Table, Value};
 
-/// Settings that name files with secrets.
-pub const SECRET_FILE_SETTINGS: [&str; 7] = [
-    "admin.key",
-    "cluster.join_secret",
-    "oidc.issuer.token_file",
-    "otlp.headers_file",
-    "seal.path",
-    "seal.pkcs11_pin_file",
-    "tls.key",
-];
+use crate::settings::{Setting, Type, full_name};
 
-/// In `SECRET_FILE_SETTINGS`, a shorter value counts as a file name, not as a secret pasted by
-/// mistake. Redacting a short string could garble unrelated messages.
+/// Where a setting names a file with a secret, a shorter value counts as a file name, not as a
+/// secret pasted by mistake. Redacting a short string could garble unrelated messages.
 const MIN_PASTED_SECRET_LEN: usize = 16;
 const MAX_EXTENSION_LEN: usize = 8;
-
-/// A setting's section, name and description.
-pub type Setting = (&'static str, &'static str, &'static str);
 
 /// A configuration that contains no unknown settings.
 pub struct SettingsReader(Table);
@@ -49,74 +37,98 @@ impl SettingsReader {
         &self.0
     }
 
-    fn get(&self, section: &str, name: &str) -> Option<&Value> {
+    /// `types` are those that the caller can read.
+    fn get(&self, setting: Setting, types: &[Type]) -> Option<&Value> {
+        debug_assert!(types.contains(&setting.value_type), "{setting} has another type");
+        self.find(setting.section, setting.name)
+    }
+
+    fn find(&self, section: &str, name: &str) -> Option<&Value> {
         if section.is_empty() { self.0.get(name) } else { self.0.get(section)?.get(name) }
     }
 
-    pub fn text(&self, section: &str, name: &str) -> Result<Option<String>> {
-        match self.get(section, name) {
-            None => Ok(None),
+    pub fn is_set(&self, setting: Setting) -> bool {
+        self.find(setting.section, setting.name).is_some()
+    }
+
+    /// Returns the text that is set, or else the declared default.
+    pub fn text(&self, setting: Setting) -> Result<Option<String>> {
+        use Type::{Address, Duration, Path, SecretFile, Size, Text};
+        match self.get(setting, &[Text, Duration, Size, Address, Path, SecretFile]) {
+            None => Ok(setting.default_value().map(str::to_owned)),
             Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(other) => {
-                bail!("{} must be a text, not {}", full_name(section, name), other.type_str())
-            }
+            Some(other) => bail!("{setting} must be a text, not {}", other.type_str()),
         }
     }
 
-    pub fn required_text(&self, section: &str, name: &str) -> Result<String> {
-        self.text(section, name)?
-            .with_context(|| format!("{} is missing", full_name(section, name)))
+    pub fn required_text(&self, setting: Setting) -> Result<String> {
+        self.text(setting)?.with_context(|| format!("{setting} is missing"))
     }
 
     /// Returns an optional path, with `~` expanded.
-    pub fn path(&self, section: &str, name: &str) -> Result<Option<PathBuf>> {
-        self.text(section, name)?.map(|text| expand_home(&text)).transpose()
+    pub fn path(&self, setting: Setting) -> Result<Option<PathBuf>> {
+        self.text(setting)?.map(|text| expand_home(&text)).transpose()
     }
 
     /// Parses an optional string with `read`.
     pub fn parse_with<T>(
         &self,
-        section: &str,
-        name: &str,
+        setting: Setting,
         read: impl FnOnce(&str) -> Result<T>,
     ) -> Result<Option<T>> {
-        let Some(text) = self.text(section, name)? else { return Ok(None) };
-        let read = read(&text);
-        read.with_context(|| format!("{} = {text:?}", full_name(section, name))).map(Some)
+        let Some(text) = self.text(setting)? else { return Ok(None) };
+        read(&text).with_context(|| format!("{setting} = {text:?}")).map(Some)
     }
 
-    /// Returns a boolean, which is false by default.
-    pub fn flag(&self, section: &str, name: &str) -> Result<bool> {
-        match self.get(section, name) {
-            None => Ok(false),
+    /// Like [`Self::parse_with`], for a setting that has a default.
+    pub fn parse_or_default<T>(
+        &self,
+        setting: Setting,
+        read: impl FnOnce(&str) -> Result<T>,
+    ) -> Result<T> {
+        self.parse_with(setting, read)?.with_context(|| format!("{setting} is missing"))
+    }
+
+    pub fn duration(&self, setting: Setting) -> Result<Duration> {
+        self.parse_or_default(setting, parse_duration)
+    }
+
+    pub fn flag(&self, setting: Setting) -> Result<bool> {
+        match self.get(setting, &[Type::Flag]) {
+            None => Ok(setting.default_value() == Some("true")),
             Some(Value::Boolean(flag)) => Ok(*flag),
             Some(Value::String(text)) if text == "true" || text == "false" => Ok(text == "true"),
-            Some(_) => bail!("{} must be true or false", full_name(section, name)),
+            Some(_) => bail!("{setting} must be true or false"),
         }
     }
 
-    pub fn number(&self, section: &str, name: &str) -> Result<Option<usize>> {
-        let wrong = || format!("{} must be a whole number", full_name(section, name));
-        match self.get(section, name) {
-            None => Ok(None),
+    /// Returns the number that is set, or else the declared default.
+    pub fn number(&self, setting: Setting) -> Result<Option<usize>> {
+        let wrong = || format!("{setting} must be a whole number");
+        match self.get(setting, &[Type::Number]) {
+            None => setting.default_value().map(str::parse).transpose().with_context(wrong),
             Some(Value::Integer(number)) => usize::try_from(*number).with_context(wrong).map(Some),
             Some(Value::String(text)) => text.parse().with_context(wrong).map(Some),
             Some(_) => bail!(wrong()),
         }
     }
 
-    /// Returns a list of strings, from an array or from comma-separated values.
-    pub fn string_list(&self, section: &str, name: &str) -> Result<Vec<String>> {
-        match self.get(section, name) {
+    pub fn number_or_default(&self, setting: Setting) -> Result<usize> {
+        self.number(setting)?.with_context(|| format!("{setting} is missing"))
+    }
+
+    /// Returns the list that is set, from an array or from comma-separated values.
+    pub fn string_list(&self, setting: Setting) -> Result<Vec<String>> {
+        match self.get(setting, &[Type::List, Type::SecretFiles]) {
             None => Ok(Vec::new()),
-            Some(value) => parse_string_list(value, &full_name(section, name)),
+            Some(value) => parse_string_list(value, &setting.to_string()),
         }
     }
 
     /// Returns the tables of an array of tables. `name` may include a section: `section.list`.
     pub fn tables(&self, name: &str) -> impl Iterator<Item = &Table> {
         let (section, name) = name.split_once('.').unwrap_or(("", name));
-        let list = self.get(section, name).and_then(Value::as_array);
+        let list = self.find(section, name).and_then(Value::as_array);
         list.into_iter().flatten().filter_map(Value::as_table)
     }
 }
@@ -162,11 +174,10 @@ fn looks_secret(setting: &str, text: &str) -> bool {
             || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
             || is_plausible_path(text)
     };
+    let names_secret_file = Setting::find(setting).is_some_and(Setting::names_secret_file);
     keystead_files::redact::looks_like_key(text)
         || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
-        || (SECRET_FILE_SETTINGS.contains(&setting)
-            && text.len() >= MIN_PASTED_SECRET_LEN
-            && !is_file_name())
+        || (names_secret_file && text.len() >= MIN_PASTED_SECRET_LEN && !is_file_name())
 }
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
@@ -200,7 +211,7 @@ pub fn misspelt_env_vars(
     keys: &[Setting],
     names: impl Iterator<Item = String>,
 ) -> Vec<(String, String)> {
-    let known: Vec<_> = keys.iter().map(|(section, name, _)| env_var_name(section, name)).collect();
+    let known: Vec<_> = keys.iter().map(|setting| setting.variable()).collect();
     let nearest = |name: &String| {
         // Each command does this for each variable, so it compares the lengths first.
         let length = name.chars().count();
@@ -210,10 +221,6 @@ pub fn misspelt_env_vars(
     };
     let own = names.filter(|name| name.starts_with("KEYSTEAD_") && !known.contains(name));
     own.filter_map(|name| nearest(&name).map(|known| (name, known))).collect()
-}
-
-fn env_var_name(section: &str, name: &str) -> String {
-    format!("KEYSTEAD_{}", full_name(section, name).replace('.', "_")).to_uppercase()
 }
 
 /// Parses an array of strings, or one comma-separated string.
@@ -228,13 +235,8 @@ pub fn parse_string_list(value: &Value, name: &str) -> Result<Vec<String>> {
     }
 }
 
-pub fn full_name(section: &str, name: &str) -> String {
-    if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
-}
-
 fn reject_unknown_settings(table: &Table, keys: &[Setting], lists: &[Setting]) -> Result<()> {
-    let known: Vec<String> =
-        keys.iter().chain(lists).map(|(section, name, _)| full_name(section, name)).collect();
+    let known: Vec<String> = keys.iter().chain(lists).map(Setting::to_string).collect();
     check_section("", table, lists, &known)
 }
 
@@ -242,7 +244,7 @@ fn reject_unknown_settings(table: &Table, keys: &[Setting], lists: &[Setting]) -
 fn check_section(section: &str, table: &Table, lists: &[Setting], known: &[String]) -> Result<()> {
     for (name, value) in table {
         let path = full_name(section, name);
-        if !value.is_array() && lists.iter().any(|(list, ..)| **list == *path) {
+        if !value.is_array() && lists.iter().any(|setting| setting.section == path) {
             bail!("{path} is a list of tables: write [[{path}]]");
         }
         match value {
@@ -273,8 +275,8 @@ pub fn apply_env_overrides(
     keys: &[Setting],
     value: impl Fn(&str) -> Option<String>,
 ) {
-    for (section, name, _) in keys {
-        let Some(value) = value(&env_var_name(section, name)) else { continue };
+    for setting @ Setting { section, name, .. } in keys {
+        let Some(value) = value(&setting.variable()) else { continue };
         let target = if section.is_empty() {
             Some(&mut *table)
         } else {

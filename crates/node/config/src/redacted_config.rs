@@ -7,10 +7,8 @@ use anyhow::{Context, Result};
 use keystead_files::redact::REDACTED;
 use toml::{Table, Value};
 
-use super::read::{
-    SECRET_FILE_SETTINGS, apply_env_overrides, env_var, full_name, is_plausible_path, parse_toml,
-};
-use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
+use super::read::{apply_env_overrides, env_var, is_plausible_path, parse_toml};
+use super::settings::{SETTINGS, Setting, full_name};
 
 /// `scrub` leaves shorter secrets in place, because they would match too much unrelated text.
 const MIN_SECRET_LEN: usize = 4;
@@ -64,14 +62,10 @@ fn redact(setting: &str, value: &mut Value, secrets: &mut Vec<String>) {
 }
 
 fn may_be_secret(setting: &str, value: &str) -> bool {
-    let is_known = SETTINGS
-        .iter()
-        .chain(TABLE_ARRAY_SETTINGS)
-        .any(|(section, name, _)| full_name(section, name) == setting);
+    let Some(setting) = Setting::find(setting) else { return true };
     // A URL may have a password before `@` or a token after `?`.
-    !is_known
-        || value.contains(['@', '?'])
+    value.contains(['@', '?'])
         || keystead_files::redact::has_pem(value)
         || keystead_files::redact::looks_like_key(value)
-        || (SECRET_FILE_SETTINGS.contains(&setting) && !is_plausible_path(value))
+        || (setting.names_secret_file() && !is_plausible_path(value))
 }

@@ -8,38 +8,39 @@ use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
 use keystead_net::bearer_secrets::parse_secure_url;
 
 use super::read::SettingsReader;
+use super::settings::{self};
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
 pub fn read_seals(read: &SettingsReader) -> Result<AutomaticSeals> {
-    let files = read.string_list("seal", "path")?.into_iter().filter(|path| !path.is_empty());
+    let files = read.string_list(settings::SEAL_PATH)?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();
     Ok(AutomaticSeals {
         files,
-        copied_from: read.path("seal", "copied_from")?,
+        copied_from: read.path(settings::SEAL_COPIED_FROM)?,
         pkcs11: read_pkcs11_key(read)?,
         kms: read_kms_key(read)?,
     })
 }
 
 fn read_pkcs11_key(read: &SettingsReader) -> Result<Option<Pkcs11Key>> {
-    let Some(module) = read.path("seal", "pkcs11_module")? else { return Ok(None) };
+    let Some(module) = read.path(settings::SEAL_PKCS11_MODULE)? else { return Ok(None) };
     Ok(Some(Pkcs11Key {
         module,
-        token_label: read.required_text("seal", "pkcs11_token")?,
-        key_label: read.required_text("seal", "pkcs11_key")?,
-        pin_file: read.required_text("seal", "pkcs11_pin_file")?.into(),
+        token_label: read.required_text(settings::SEAL_PKCS11_TOKEN)?,
+        key_label: read.required_text(settings::SEAL_PKCS11_KEY)?,
+        pin_file: read.required_text(settings::SEAL_PKCS11_PIN_FILE)?.into(),
     }))
 }
 
 fn read_kms_key(read: &SettingsReader) -> Result<Option<KmsKey>> {
-    let Some(key) = read.text("seal", "kms_key")? else { return Ok(None) };
+    let Some(key) = read.text(settings::SEAL_KMS_KEY)? else { return Ok(None) };
     ensure!(
         !key.contains("alias/"),
         "seal.kms_key = {key:?} is an alias, which may point to another key later: use the key's \
         id or ARN"
     );
-    let region = read.required_text("seal", "kms_region")?;
-    let endpoint = read.text("seal", "kms_endpoint")?;
+    let region = read.required_text(settings::SEAL_KMS_REGION)?;
+    let endpoint = read.text(settings::SEAL_KMS_ENDPOINT)?;
     if let Some(url) = &endpoint {
         ensure!(
             parse_secure_url(url).is_some(),

@@ -221,3 +221,85 @@ fn raft_timings_are_checked_against_each_other() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+/// Turns on each section, so that the node reads all its settings. It has no setting with a default.
+const ALL_SECTIONS: &str = r#"
+    region = "eu-central-1"
+    data_dir = "/d"
+    tls = { certificate = "/c", key = "/k" }
+    transit.account = "111122223333"
+    backup.folder = "/b"
+    audit = { path = "/a", rotate_at = "1MiB", deliver_to = "s3://audit/a" }
+    client_ca = [{ file = "/ca", accounts = ["111122223333"] }]
+    oidc.issuer = [{ url = "https://idp.example" }]
+    xks_proxy = [{ endpoint = "https://xks.example", accounts = "*" }]
+    hsm = [{ cluster_id = "cluster-abcdefghijk", accounts = "*", module = "/m", token = "t" }]
+    request_quota = [{}]
+    [seal]
+    pkcs11_module = "/m"
+    pkcs11_token = "t"
+    pkcs11_key = "k"
+    pkcs11_pin_file = "/p"
+    kms_key = "1234abcd-12ab-34cd-56ef-1234567890ab"
+    kms_region = "r"
+"#;
+
+/// Reads `ALL_SECTIONS` with one more setting, as a node does when it starts.
+fn parse_all_sections(setting: Setting, value: toml::Value) -> Result<Config> {
+    install_kms_driver(&UnusedDriver);
+    let mut file = read::parse_toml(ALL_SECTIONS)?;
+    let mut table = &mut file;
+    for section in setting.section.split_terminator('.') {
+        table = match table.entry(section).or_insert(toml::Table::new().into()) {
+            toml::Value::Array(tables) => tables[0].as_table_mut().unwrap(),
+            other => other.as_table_mut().unwrap(),
+        };
+    }
+    table.insert(setting.name.to_owned(), value);
+    let config = parse(&file.to_string())?;
+    if ["xks_proxy", "hsm"].contains(&setting.section) {
+        config.external.key_store_backends(&config.region)?;
+    }
+    Ok(config)
+}
+
+/// No setting takes a fraction. So a setting that accepts one is declared, but nothing reads it.
+#[test]
+fn every_declared_setting_is_read() {
+    parse_all_sections(settings::HSM_USER, "user".into()).unwrap();
+    for setting in SETTINGS.iter().chain(TABLE_ARRAY_SETTINGS) {
+        let Err(error) = parse_all_sections(*setting, 1.5.into()) else {
+            panic!("{setting} is declared, but `Config::parse` does not read it");
+        };
+        assert!(format!("{error:#}").contains(&setting.to_string()), "{setting}: {error:#}");
+    }
+}
+
+#[test]
+fn a_default_that_is_spelled_out_changes_neither_the_node_nor_its_record() {
+    let plain = parse_all_sections(settings::DATA_DIR, "/d".into()).unwrap();
+    // The bound is refused in the default mode.
+    for setting in SETTINGS.iter().filter(|setting| **setting != settings::READS_BOUND) {
+        if let Some(default) = setting.default_value() {
+            assert_eq!(parse_all_sections(*setting, default.into()).unwrap(), plain, "{setting}");
+        }
+    }
+}
+
+#[test]
+fn no_adopted_setting_names_a_file() {
+    use settings::{Class, Type};
+    for setting in SETTINGS.iter().filter(|setting| setting.class == Class::Adopted) {
+        let names_file = setting.value_type == Type::Path || setting.names_secret_file();
+        assert!(!names_file, "another machine must not choose {setting}");
+    }
+}
+
+#[test]
+fn a_secret_in_place_of_any_key_file_is_redacted() {
+    for setting in [settings::TLS_KEY, settings::ADMIN_KEY, settings::KMIP_KEY] {
+        let secret = format!("a pasted secret for the section {}", setting.section);
+        let _ = parse_all_sections(setting, secret.as_str().into());
+        assert!(!keystead_files::redact::redact_text(&secret).contains(&secret), "{setting}");
+    }
+}

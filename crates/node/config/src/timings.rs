@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use keystead_raft::Timings;
 
-use crate::read::{SettingsReader, parse_duration};
+use crate::read::SettingsReader;
+use crate::settings::{self};
 
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 /// A leader takes a member for dead after three seconds without an answer.
@@ -15,10 +16,8 @@ const MAX_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_HEARTBEATS_PER_TIMEOUT: u32 = 4;
 
 pub(crate) fn read_timings(read: &SettingsReader) -> Result<Timings> {
-    let defaults = Timings::default();
-    let duration = |name| read.parse_with("cluster", name, parse_duration);
-    let heartbeat = duration("heartbeat_interval")?.unwrap_or(defaults.heartbeat_interval);
-    let election = duration("election_timeout")?.unwrap_or(defaults.election_timeout_max);
+    let heartbeat = read.duration(settings::CLUSTER_HEARTBEAT_INTERVAL)?;
+    let election = read.duration(settings::CLUSTER_ELECTION_TIMEOUT)?;
     ensure!(
         (MIN_HEARTBEAT_INTERVAL..=MAX_HEARTBEAT_INTERVAL).contains(&heartbeat),
         "cluster.heartbeat_interval must be between {MIN_HEARTBEAT_INTERVAL:?} and \

@@ -3,16 +3,17 @@
 use anyhow::{Context, Result, anyhow, ensure};
 use keystead_transit::{EarlierBehaviour, Mounts};
 
-use crate::read::{SettingsReader, parse_duration};
+use crate::read::SettingsReader;
+use crate::settings::{self};
 
 pub(crate) fn read(read: &SettingsReader) -> Result<Option<Mounts>> {
-    let account = read.parse_with("transit", "account", |id| Ok(id.parse()?))?;
-    let names = read.string_list("transit", "mounts")?;
+    let account = read.parse_with(settings::TRANSIT_ACCOUNT, |id| Ok(id.parse()?))?;
+    let names = read.string_list(settings::TRANSIT_MOUNTS)?;
     ensure!(account.is_some() || names.is_empty(), "transit.mounts needs transit.account");
-    let lifetime = read.parse_with("transit", "max_token_lifetime", parse_duration)?;
+    let lifetime = read.duration(settings::TRANSIT_MAX_TOKEN_LIFETIME)?;
     let earlier = EarlierBehaviour {
-        narrow_permissions: read.flag("transit", "narrow_permissions")?,
-        decrypt_repeated_names: read.flag("transit", "decrypt_repeated_names")?,
+        narrow_permissions: read.flag(settings::TRANSIT_NARROW_PERMISSIONS)?,
+        decrypt_repeated_names: read.flag(settings::TRANSIT_DECRYPT_REPEATED_NAMES)?,
     };
     let Some(account) = account else {
         ensure!(!earlier.narrow_permissions, "transit.narrow_permissions needs transit.account");
@@ -20,12 +21,14 @@ pub(crate) fn read(read: &SettingsReader) -> Result<Option<Mounts>> {
             !earlier.decrypt_repeated_names,
             "transit.decrypt_repeated_names needs transit.account"
         );
-        ensure!(lifetime.is_none(), "transit.max_token_lifetime needs transit.account");
+        ensure!(
+            !read.is_set(settings::TRANSIT_MAX_TOKEN_LIFETIME),
+            "transit.max_token_lifetime needs transit.account"
+        );
         return Ok(None);
     };
     let mounts = Mounts::of_account(account).with_earlier_behaviour(earlier).named(names);
     let mounts = mounts.map_err(|error| anyhow!("transit.mounts: {error}"))?;
-    let Some(lifetime) = lifetime else { return Ok(Some(mounts)) };
     let mounts = mounts.with_max_token_lifetime(lifetime);
     mounts.context("transit.max_token_lifetime must be from 1s to 3650d").map(Some)
 }

@@ -6,11 +6,10 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use toml::{Table, Value};
 
-use super::classes::{Class, Form, classes_of};
 use super::values::{SharedSettings, read_report};
 use crate::Config;
 use crate::read::{apply_env_overrides, env_var, parse_toml};
-use crate::settings::SETTINGS;
+use crate::settings::{Class, SETTINGS, Setting, Type};
 
 /// Ends each line that [`adopt`] adds, so that an installation can tell it from a user's edit.
 const MARK: &str = " # adopted from the cluster";
@@ -117,16 +116,17 @@ pub fn copy_identity(source: &str, text: &str) -> Result<String> {
 }
 
 fn to_toml(name: &str, text: &str) -> Option<Value> {
-    let Class::Adopted(form) = classes_of(name).next()? else { return None };
+    let setting = Setting::find(name).filter(|setting| setting.class == Class::Adopted)?;
     // The value comes from another machine. This also excludes those that are not recorded.
     if !text.chars().all(|one| one.is_ascii_alphanumeric() || "-_./:, ".contains(one)) {
         return None;
     }
-    Some(match form {
-        Form::Flag => Value::Boolean(text.parse().ok()?),
-        Form::Number => Value::Integer(text.parse().ok()?),
-        Form::List => Value::Array(text.split(", ").map(Value::from).collect()),
-        Form::Text | Form::Duration | Form::Port => Value::from(text),
+    Some(match setting.value_type {
+        Type::Flag => Value::Boolean(text.parse().ok()?),
+        Type::Number => Value::Integer(text.parse().ok()?),
+        Type::List => Value::Array(text.split(", ").map(Value::from).collect()),
+        Type::Text | Type::Duration | Type::Size | Type::Address => Value::from(text),
+        Type::Path | Type::SecretFile | Type::SecretFiles => return None,
     })
 }
 

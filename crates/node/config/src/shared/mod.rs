@@ -1,7 +1,6 @@
 //! The settings that the members of a cluster should share.
 //! `contributing/decisions.md#18-the-cluster-remembers-its-setup` has the design.
 
-mod classes;
 mod editing;
 #[cfg(test)]
 mod tests;

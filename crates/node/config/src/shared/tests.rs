@@ -1,9 +1,7 @@
-use super::classes::{Class, DEFAULTS, classes_of};
 use super::editing::{adopt, copy_identity, keep_adopted, without_adopted};
 use super::values::{SharedSettings, of_table};
 use crate::Config;
-use crate::read::{full_name, parse_toml};
-use crate::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
+use crate::read::parse_toml;
 
 const PLAIN: &str = "# A comment\nregion = 'eu-central-1'\nname = 'a'\ndata_dir = '/d'\n\
                      audit.directory = '/a'\n\n[tls]\ncertificate = '/c'\nkey = '/k'\n";
@@ -12,19 +10,6 @@ const PROTOCOLS: &str = "[transit]\naccount = '111122223333'\nmounts = ['two', '
 
 fn recorded(text: &str) -> SharedSettings {
     of_table(&parse_toml(text).unwrap())
-}
-
-#[test]
-fn every_setting_has_one_class_and_the_manual_lists_the_adopted_ones() {
-    let page = std::fs::read_to_string("../../../docs/operate/configuration.md").unwrap();
-    for (section, key, _) in SETTINGS.iter().chain(TABLE_ARRAY_SETTINGS) {
-        let name = full_name(section, key);
-        let classes = Vec::from_iter(classes_of(&name));
-        assert_eq!(classes.len(), 1, "put {name} into one list of shared/classes.rs");
-        let row = page.lines().find(|line| line.starts_with(&format!("| `[{section}]` |")));
-        let is_listed = row.is_some_and(|row| row.contains(&format!("`{key}`")));
-        assert_eq!(is_listed, matches!(classes[0], Class::Adopted(_)), "{name} in the manual");
-    }
 }
 
 #[test]
@@ -100,17 +85,4 @@ fn a_new_identity_keeps_all_other_lines() {
     assert_eq!(config.name, "b");
     assert_eq!(config.cluster.advertise.unwrap(), "b:1");
     assert_eq!(config.cluster.seeds, ["b:1", "c:1"]);
-}
-
-#[test]
-fn a_default_that_is_spelled_out_changes_neither_the_node_nor_its_record() {
-    let text = format!(
-        "backup.folder = '/b'\naudit.deliver_to = 's3://audit/a'\n\
-         transit.account = '111122223333'\n{PLAIN}"
-    );
-    let plain = Config::parse(&text, |_| None).unwrap();
-    for (name, value) in DEFAULTS {
-        let spelled_out = format!("{name} = '{value}'\n{text}");
-        assert_eq!(Config::parse(&spelled_out, |_| None).unwrap(), plain, "{name}");
-    }
 }

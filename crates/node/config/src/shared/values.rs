@@ -10,11 +10,10 @@ use keystead_state_machine::proto::SetupRecord;
 use keystead_types::lower_hex;
 use toml::{Table, Value};
 
-use super::classes::{Class, DEFAULTS, Form, classes_of};
 use crate::Config;
 use crate::listen::parse_address;
-use crate::read::{full_name, parse_duration};
-use crate::settings::TABLE_ARRAY_SETTINGS;
+use crate::read::parse_duration;
+use crate::settings::{Class, SETTINGS, Setting, TABLE_ARRAY_SETTINGS, Type, full_name};
 
 /// Values by the full names of their settings. All tables of an array, such as `hsm`, are one value.
 /// A text in brackets stands for a value that is not recorded.
@@ -56,10 +55,10 @@ fn of_section(section: &str, table: &Table) -> SharedSettings {
     let mut settings = SharedSettings::new();
     for (key, value) in table {
         let name = full_name(section, key);
-        let is_table_array = TABLE_ARRAY_SETTINGS.iter().any(|(list, ..)| *list == name);
-        let class = classes_of(&name).next();
-        let text = match (class, value) {
-            (Some(class), _) => of_setting(&name, class, value),
+        let is_table_array = TABLE_ARRAY_SETTINGS.iter().any(|setting| setting.section == name);
+        let text = match (Setting::find(&name), value) {
+            (Some(setting), _) if is_default(setting, value) => continue,
+            (Some(setting), _) => of_setting(setting, value),
             (None, Value::Array(items)) if is_table_array => {
                 join(items.iter().filter_map(Value::as_table).map(|one| of_entry(&name, one)))
             }
@@ -69,12 +68,17 @@ fn of_section(section: &str, table: &Table) -> SharedSettings {
             }
             (None, _) => continue,
         };
-        let is_default = DEFAULTS.iter().any(|(known, usual)| *known == name && *usual == text);
-        if !text.is_empty() && !is_default {
+        if !text.is_empty() {
             settings.insert(name, text);
         }
     }
     settings
+}
+
+/// A default counts as not set. A table of an array is recorded as it is written.
+fn is_default(setting: Setting, value: &Value) -> bool {
+    let default = setting.default_value().filter(|_| SETTINGS.contains(&setting));
+    default.is_some_and(|text| of_setting(setting, &text.into()) == of_setting(setting, value))
 }
 
 /// Describes one table of the array `list`.
@@ -86,21 +90,21 @@ fn of_entry(list: &str, table: &Table) -> String {
 }
 
 /// Returns an empty text if nothing is to be recorded.
-fn of_setting(name: &str, class: Class, value: &Value) -> String {
-    let text = describe(name, value);
+fn of_setting(setting: Setting, value: &Value) -> String {
+    let text = describe(&setting.to_string(), value);
     // All flags are off by default.
     if text.is_empty() || text == "false" {
         return String::new();
     }
-    match class {
-        Class::Local => String::new(),
-        Class::ComparedByPresence => IS_SET.to_owned(),
-        Class::Adopted(Form::Port) => match parse_address(&text) {
+    match (setting.class, setting.value_type) {
+        (Class::Local, _) => String::new(),
+        (Class::ComparedByPresence, _) => IS_SET.to_owned(),
+        (Class::Adopted, Type::Address) => match parse_address(&text) {
             Ok(address) if address.ip().is_unspecified() => format!(":{}", address.port()),
             _ => IS_SET.to_owned(),
         },
-        Class::Adopted(Form::Duration) => in_largest_unit(&text).unwrap_or(text),
-        Class::Adopted(_) | Class::Compared => text,
+        (Class::Adopted, Type::Duration) => in_largest_unit(&text).unwrap_or(text),
+        (Class::Adopted | Class::Compared, _) => text,
     }
 }
 
