@@ -231,12 +231,15 @@ fn an_incomplete_command_gets_its_examples() {
 }
 
 #[test]
-fn the_commands_without_a_change_exist_and_need_no_confirmation() {
-    let program = program();
-    let commands: BTreeMap<String, &Command> = tree::runnable(&program, "").into_iter().collect();
-    for path in changes::WITHOUT_CHANGE {
-        let command = commands.get(*path).unwrap_or_else(|| panic!("{path} is no command"));
-        assert!(tree::option(command, "yes").is_none(), "{path} has --yes");
+fn every_command_declares_whether_it_changes_a_cluster() {
+    for (path, command) in tree::runnable(&program(), "") {
+        let effect = examples::effect(&path);
+        assert!(effect.is_some(), "write `reads` or `changes` after [{path}] in examples.txt");
+        let needs_confirmation = tree::option(command, "yes").is_some();
+        assert!(
+            effect == Some(examples::Effect::Changes) || !needs_confirmation,
+            "{path} has --yes"
+        );
     }
 }
 

@@ -2,77 +2,8 @@
 
 use clap::ArgMatches;
 
+use super::examples::{self, Effect};
 use super::tree;
-
-/// These commands change no cluster, whatever their options are.
-pub const WITHOUT_CHANGE: &[&str] = &[
-    "access explain",
-    "access unused",
-    "access who-can",
-    "access-key list",
-    "account list",
-    "audit checkpoints",
-    "audit export",
-    "audit gaps",
-    "audit inventory",
-    "audit prove",
-    "audit search",
-    "audit tail",
-    "audit trace",
-    "audit verifier-keys",
-    "audit verify",
-    "backup check-policies",
-    "backup compare",
-    "backup create",
-    "backup rehearse",
-    "backup status",
-    "backup verify",
-    "cluster report",
-    "cluster settings",
-    "cluster status",
-    "completions",
-    "config check",
-    "console serve",
-    "credentials exchange",
-    "credentials list",
-    "credentials people",
-    "credentials renew",
-    "credentials token",
-    "decrypt",
-    "diagnose",
-    "dual-control status",
-    "encrypt",
-    "health",
-    "key check-policy",
-    "key decrypt",
-    "key describe",
-    "key encrypt",
-    "key erasure-status",
-    "key get-policy",
-    "key list",
-    "key public-key",
-    "key sign",
-    "key usage",
-    "key verify",
-    "kmip list",
-    "kubernetes serve",
-    "man-pages",
-    "node status",
-    "operator list-excluded",
-    "region card",
-    "region peer list",
-    "region report",
-    "region status",
-    "root-key status",
-    "seal status",
-    "service list",
-    "stored-key list",
-    "tang list",
-    "tang serve",
-    "tang show",
-    "user list",
-    "xks serve",
-];
 
 /// Whether the command line changes a cluster, and lacks `--yes`. A script may have a terminal
 /// too, so the `--yes` of any command answers all its questions.
@@ -88,7 +19,7 @@ pub fn is_unconfirmed_change(mut matches: &ArgMatches) -> bool {
         // Without `--key`, it creates a key to measure with.
         "cluster bench" => !has_value("key"),
         "cluster salvage" => has_flag("all") || has_value("keys") || has_flag("repeat_revocations"),
-        path => !WITHOUT_CHANGE.contains(&path),
+        path => examples::effect(path) != Some(Effect::Reads),
     };
     // These are the two ids of `--plan`.
     let is_plan = has_flag("plan") || has_flag("dry_run");

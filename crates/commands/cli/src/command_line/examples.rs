@@ -1,16 +1,33 @@
 //! The examples at the end of each command's help.
 //!
-//! examples.txt has a section for each command, which begins with `[PATH]`. An example is a comment
-//! and one line for a shell.
+//! examples.txt has a section for each command and each group, which begins with `[PATH]`. For a
+//! command, its [`Effect`] follows in the same line: `reads` or `changes`. An example is a comment and
+//! one line for a shell.
 
 use clap::Command;
 
 const TEXT: &str = include_str!("examples.txt");
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    /// The command changes no cluster, whatever its options are.
+    Reads,
+    Changes,
+}
+
+pub fn effect(path: &str) -> Option<Effect> {
+    let title = format!("[{path}] ");
+    match TEXT.lines().find_map(|line| line.strip_prefix(&title))? {
+        "reads" => Some(Effect::Reads),
+        "changes" => Some(Effect::Changes),
+        _ => None,
+    }
+}
+
 /// Returns the lines of a command's section.
 pub fn of(path: &str) -> impl Iterator<Item = &'static str> {
     let title = format!("[{path}]");
-    let rest = TEXT.lines().skip_while(move |line| *line != title).skip(1);
+    let rest = TEXT.lines().skip_while(move |line| !line.starts_with(&title)).skip(1);
     rest.take_while(|line| !line.starts_with('[')).filter(|line| !line.is_empty())
 }
 
