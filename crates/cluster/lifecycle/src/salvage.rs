@@ -6,8 +6,8 @@
 
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_region::region::RegionServer;
+use keystead_state_machine::View;
 use keystead_state_machine::proto::SalvageKey;
-use keystead_state_machine::{Key, StoredKeys, View};
 use prost::Message;
 
 use crate::recovery::{RecoveryError, RecoverySource};
@@ -16,19 +16,13 @@ use crate::recovery::{RecoveryError, RecoverySource};
 #[error("the request was not made with a seal of this cluster, or the root key has changed")]
 pub struct NotSealed;
 
-/// Returns the requests that add a key of the `other` history, with its stored keys, to the running
-/// `cluster`.
-pub fn seal_requests(
+/// Returns the request that gives a command to the running `cluster`.
+pub fn seal_request(
     cluster: &RecoverySource,
-    expected: &mut StoredKeys,
-    other: &RecoverySource,
-    key: &Key,
-) -> Result<Vec<Vec<u8>>, RecoveryError> {
-    let seal = |command: &SalvageKey| {
-        let (binding, command) = (binding(cluster.view()), command.encode_to_vec());
-        Ok(cluster.keyring().encrypt_value(Purpose::Token, &binding, &command)?)
-    };
-    cluster.salvage_commands(expected, other, key)?.iter().map(seal).collect()
+    command: &SalvageKey,
+) -> Result<Vec<u8>, RecoveryError> {
+    let binding = binding(cluster.view());
+    Ok(cluster.keyring().encrypt_value(Purpose::Token, &binding, &command.encode_to_vec())?)
 }
 
 /// Opens a request on a member.

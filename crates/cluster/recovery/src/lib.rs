@@ -6,16 +6,19 @@
 //! the members that answer ────────┘
 //! ```
 //!
-//! The commands and the simulation of disasters both use this crate. ADR 13 has the reasons.
+//! The commands and the simulation of disasters both run the [`procedures`]. `README.md` has the overview.
 #![forbid(unsafe_code)]
 
 mod caution;
 mod choice;
 mod descent;
+pub mod ending_tokens;
 mod history;
 mod inventory;
 mod plan;
+pub mod procedures;
 mod reading;
+pub mod report;
 mod side_by_side;
 mod source;
 mod survey;
@@ -25,7 +28,7 @@ mod tests;
 pub use caution::Caution;
 pub use history::{History, Shortfall};
 pub use inventory::{Inventory, ListedArchive, ListedBackup, Place};
-pub use plan::{Action, Plan};
+pub use plan::{Action, Obstacle, Plan};
 pub use reading::{ReadSettings, RootKeys};
 pub use source::{Claim, EarlierState, NodeReport, Problem, Source, SourceKind, Unread};
 pub use survey::{LocalDisk, Survey};

@@ -33,6 +33,15 @@ pub struct Plan {
     pub must_stop: Vec<String>,
 }
 
+/// What the operator must do before a plan can be carried out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The members in [`Plan::must_stop`] must be stopped.
+    OtherHistoryServes,
+    /// This machine's node must be stopped.
+    NodeRuns,
+}
+
 /// Orders histories, the best one first. Earlier fields weigh more.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
@@ -58,9 +67,28 @@ impl Plan {
         let changes_something = !matches!(self.action, Action::Nothing | Action::Start);
         changes_something && !(self.shortfalls.is_empty() && self.cautions.is_empty())
     }
+
+    /// `is_running` says whether this machine's node runs.
+    pub fn obstacle(&self, is_running: bool) -> Option<Obstacle> {
+        match self.action {
+            Action::Nothing | Action::Keep => None,
+            _ if !self.must_stop.is_empty() => Some(Obstacle::OtherHistoryServes),
+            Action::Start => None,
+            Action::Rejoin | Action::Begin => is_running.then_some(Obstacle::NodeRuns),
+        }
+    }
 }
 
 impl Survey {
+    /// Names the members on which the operator must run the command next, if this node serves.
+    pub fn members_to_recover(&self, plan: &Plan) -> Vec<&str> {
+        let members = self.nodes().filter(|(source, _)| source.kind == SourceKind::Member);
+        members
+            .filter(|(source, node)| !node.serves || plan.must_stop.contains(&source.location))
+            .map(|(source, _)| source.location.as_str())
+            .collect()
+    }
+
     /// Returns the position of the best history among those that qualify.
     /// A command must not recommend it if it has [contenders](Self::contenders).
     pub fn propose(&self, qualifies: impl Fn(&History) -> bool) -> Option<usize> {

@@ -1,9 +1,7 @@
 //! The output of `keystead recover --plan --output json`.
 
-use keystead_recovery::{Action, Plan, Shortfall, Source, Survey};
+use keystead_recovery::{Action, Plan, Shortfall, Source, Survey, ending_tokens};
 use serde_json::{Value, json};
-
-use crate::recover::ending_tokens;
 
 pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> Value {
     let histories = (0..survey.histories.len()).map(|position| history(survey, position));
@@ -23,7 +21,13 @@ pub fn describe(survey: &Survey, plan: Option<&Plan>, contenders: &[usize]) -> V
             Action::Begin => "Begin",
         };
         let tokens = match plan.action {
-            Action::Begin => ending_tokens::to_json(survey.histories[plan.history].view()),
+            Action::Begin => {
+                let owners = ending_tokens::count_by_owner(survey.histories[plan.history].view());
+                owners
+                    .into_iter()
+                    .map(|(owner, count)| json!({ "Owner": owner, "Tokens": count }))
+                    .collect()
+            }
             _ => Vec::new(),
         };
         json!({

@@ -1,9 +1,10 @@
-//! `keystead recover`: the one command for lost state. It surveys all sources, and carries out the plan.
+//! `keystead recover`: the one command for lost state. The crate `recovery` has its procedure.
+//! This folder has the arguments, the files and sockets, and the advice of all commands that recover.
 
 pub mod archive;
 mod chart_steps;
-pub mod ending_tokens;
 mod json;
+mod local_machine;
 pub mod lost_majority;
 pub mod new_incarnation;
 pub mod platform;
@@ -11,38 +12,30 @@ pub mod restore;
 pub mod revocations;
 pub mod salvage;
 pub mod seal_advice;
-pub mod state_choice;
 mod steps;
 pub mod survey;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_admin::{AdminSocket, DataDirectoryLock};
-use keystead_admin_api::client::{AdminClient, IntoMessage};
-use keystead_admin_api::proto::ChooseHistoryRequest;
+use keystead_admin::DataDirectoryLock;
 use keystead_config::Config;
 use keystead_lifecycle::boot::DATABASE_DIR;
-use keystead_lifecycle::recovery::set_aside;
-use keystead_recovery::{Action, Plan, SourceKind, Survey};
-use keystead_state_machine::LINEAGE_VERSION;
-use keystead_state_machine::proto::IncarnationCause;
-use keystead_terminal::output::{OutputFormat, print_escaped, print_line, print_object};
-use keystead_terminal::prompt::{ask_line, confirm};
-use keystead_types::Incarnation;
-use prost::Message;
+use keystead_recovery::procedures::recover::{self, Guide, Options, Proposal, select};
+use keystead_recovery::{Obstacle, Plan, Survey};
+use keystead_terminal::output::{OutputFormat, print_line, print_object};
+use keystead_terminal::prompt::ask_line;
 
-use self::new_incarnation::{NewIncarnation, RootKeyArguments};
+use self::local_machine::Terminal;
+use self::new_incarnation::RootKeyArguments;
 use self::platform::{how_to_choose, how_to_search};
-use self::revocations::{SourceRevocations, source_for_salvage};
-use self::salvage::add_keys;
-use self::survey::{Access, Scope, Surveyed, report};
+use self::steps::Advice;
+use self::survey::{Access, Scope};
 
 /// Arguments of `keystead recover`.
 #[derive(Args)]
@@ -102,219 +95,105 @@ pub async fn run(arguments: RecoverArguments) -> Result<()> {
     let access = if lock.is_some() { Access::Exclusive } else { Access::ReadOnly };
     let scope =
         Scope { asks_members: !arguments.drill, ..Scope::everything(access, &arguments.from) };
-    let surveyed = Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?;
-    let survey = &surveyed.survey;
-    let contenders_of = |plan: &Plan| match arguments.choose {
-        Some(_) => Vec::new(),
-        None => survey.contenders(plan),
-    };
+    let (surveyed, mut machine) =
+        Box::pin(local_machine::survey(&config, &arguments.root_key_args.secrets, scope)).await?;
     if arguments.output == OutputFormat::Json {
-        let position = match &arguments.choose {
-            Some(name) => Some(select(survey, Some(name))?),
-            None => survey.propose(|_| true),
-        };
-        let plan = position.map(|position| survey.plan(position));
-        let contenders = plan.as_ref().map(contenders_of).unwrap_or_default();
-        return print_object(true, &json::describe(survey, plan.as_ref(), &contenders));
+        return print_plan_as_json(&surveyed.survey, arguments.choose.as_deref());
     }
-    print_lines(&report::histories(survey))?;
-    print_lines(&report::gaps(survey))?;
-    if survey.histories.is_empty() {
-        print_lines(&how_to_search(&config))?;
-    }
-    let mut plan = survey.plan(select(survey, arguments.choose.as_deref())?);
-    let spared = Box::pin(spared_by_repeated_test(&arguments, &surveyed, &plan)).await;
-    let is_repeated_test = spared.is_some();
-    let contenders = if is_repeated_test { Vec::new() } else { contenders_of(&plan) };
-    if !contenders.is_empty() {
-        print_lines(&report::contenders(survey, &contenders))?;
-        if arguments.plan {
-            return print_line(&format!("Nothing was changed. {}", how_to_choose(&config, None)));
-        }
-        plan = survey.plan(ask_for_history(&arguments, &config, survey, None)?);
-    }
-    let advice = steps::Advice {
-        config: &config,
-        is_running,
+    let options = Options {
+        only_plans: arguments.plan,
+        chosen: arguments.choose.as_deref(),
+        is_confirmed: arguments.yes,
         is_drill: arguments.drill,
-        salvages: !arguments.no_salvage && !is_repeated_test,
+        skips_salvage: arguments.no_salvage,
         replaces_original: arguments.replace_original,
-        is_chosen: arguments.choose.is_some() || is_repeated_test || !contenders.is_empty(),
-        sources: &arguments.from,
+        is_running,
     };
-    print_lines(&advice.describe_plan(survey, &plan))?;
-    // Without --plan, this notice comes just before the confirmation.
-    if arguments.plan && plan.action == Action::Begin && !arguments.drill {
-        print_lines(&ending_tokens::describe(survey.histories[plan.history].view()))?;
+    let guide = TerminalGuide { config: &config, options, sources: &arguments.from };
+    Box::pin(recover::run(
+        surveyed,
+        options,
+        &mut machine,
+        &Terminal { is_confirmed: arguments.yes },
+        &guide,
+    ))
+    .await
+}
+
+fn print_plan_as_json(survey: &Survey, chosen: Option<&str>) -> Result<()> {
+    let position = match chosen {
+        Some(_) => Some(select(survey, chosen)?),
+        None => survey.propose(|_| true),
+    };
+    let plan = position.map(|position| survey.plan(position));
+    let open_plan = plan.as_ref().filter(|_| chosen.is_none());
+    let contenders = open_plan.map(|plan| survey.contenders(plan)).unwrap_or_default();
+    print_object(true, &json::describe(survey, plan.as_ref(), &contenders))
+}
+
+struct TerminalGuide<'a> {
+    config: &'a Config,
+    options: Options<'a>,
+    sources: &'a [PathBuf],
+}
+
+impl TerminalGuide<'_> {
+    fn advice(&self, proposal: Proposal<'_>) -> Advice<'_> {
+        Advice {
+            config: self.config,
+            is_running: self.options.is_running,
+            is_drill: self.options.is_drill,
+            salvages: proposal.salvages,
+            replaces_original: self.options.replaces_original,
+            is_chosen: proposal.is_chosen,
+            sources: self.sources,
+        }
     }
-    if let Some(lines) = advice.detour(survey, &plan) {
-        print_lines(&lines)?;
-        ensure!(arguments.plan, "nothing was changed yet; follow the steps above");
-        return Ok(());
+}
+
+impl Guide for TerminalGuide<'_> {
+    fn how_to_search(&self) -> Vec<String> {
+        how_to_search(self.config)
     }
-    if arguments.plan {
-        return print_lines(&advice.after_plan(survey, &plan));
+
+    fn how_to_choose(&self) -> String {
+        how_to_choose(self.config, None)
     }
-    if plan.needs_choice() && !advice.is_chosen {
-        let proposed = survey.name_of(plan.history);
-        let chosen = ask_for_history(&arguments, &config, survey, Some(&proposed))?;
-        if chosen != plan.history {
-            plan = survey.plan(chosen);
-            print_lines(&advice.describe_plan(survey, &plan))?;
-            if let Some(lines) = advice.detour(survey, &plan) {
-                print_lines(&lines)?;
-                bail!("nothing was changed yet; follow the steps above");
+
+    fn ask_for_history(&self, survey: &Survey, proposed: Option<&str>) -> Result<usize> {
+        ensure!(
+            !self.options.is_confirmed && stdin().is_terminal(),
+            "this plan needs your choice, and --yes is none; nothing was changed. {}",
+            how_to_choose(self.config, proposed)
+        );
+        let example = proposed.map(|name| format!(", such as {name}")).unwrap_or_default();
+        loop {
+            let name = ask_line(&format!("Enter the history to go on with{example}: "))?;
+            ensure!(!name.is_empty(), "nothing was changed");
+            match survey.find(&name) {
+                Some(position) => return Ok(position),
+                None => print_line("There is no such history. An empty line ends the command.")?,
             }
         }
     }
-    Box::pin(carry_out(&arguments, &advice, surveyed, &plan, spared)).await
-}
 
-/// An unattended test restore replaces nothing, so the copies of earlier tests demand no choice.
-/// If this run is such a test, returns the timelines that were found running.
-async fn spared_by_repeated_test(
-    arguments: &RecoverArguments,
-    surveyed: &Surveyed<'_>,
-    plan: &Plan,
-) -> Option<BTreeSet<Incarnation>> {
-    let survey = &surveyed.survey;
-    let is_unattended = arguments.yes && !arguments.plan && arguments.choose.is_none();
-    let is_restore = plan.action == Action::Begin && survey.local_history().is_none();
-    let may_be_test = is_unattended && is_restore && !arguments.replace_original;
-    if !may_be_test || !survey.is_contested_only_by_copies(plan) {
-        return None;
+    fn describe_plan(&self, proposal: Proposal<'_>) -> Vec<String> {
+        self.advice(proposal).describe_plan(proposal.survey, proposal.plan)
     }
-    if arguments.drill {
-        return Some(BTreeSet::new());
-    }
-    let view = survey.histories[plan.history].view();
-    let running = surveyed.running_timelines(view).await;
-    survey.has_running_original(view, &running).then_some(running)
-}
 
-fn select(survey: &Survey, chosen: Option<&str>) -> Result<usize> {
-    match chosen {
-        Some(name) => survey.find(name).with_context(|| {
-            format!(
-                "there is no history {name:?}; nothing was changed. A history gets a new name with \
-                 each change, so choose again from this list"
-            )
-        }),
-        None => survey.propose(|_| true).context(
-            "no state of a cluster can be read; nothing was changed. Check that the right disk is \
-             mounted. If other members serve, start this node, and it joins them. Otherwise name a \
-             backup or an archive with --from, and bring one of its seals, as with --secret-file",
-        ),
+    fn detour(&self, proposal: Proposal<'_>) -> Option<Vec<String>> {
+        self.advice(proposal).detour(proposal.survey, proposal.plan)
     }
-}
 
-fn ask_for_history(
-    arguments: &RecoverArguments,
-    config: &Config,
-    survey: &Survey,
-    proposed: Option<&str>,
-) -> Result<usize> {
-    ensure!(
-        !arguments.yes && stdin().is_terminal(),
-        "this plan needs your choice, and --yes is none; nothing was changed. {}",
-        how_to_choose(config, proposed)
-    );
-    let example = proposed.map(|name| format!(", such as {name}")).unwrap_or_default();
-    loop {
-        let name = ask_line(&format!("Enter the history to go on with{example}: "))?;
-        ensure!(!name.is_empty(), "nothing was changed");
-        match survey.find(&name) {
-            Some(position) => return Ok(position),
-            None => print_line("There is no such history. An empty line ends the command.")?,
-        }
+    fn describe_obstacle(&self, obstacle: Obstacle, plan: &Plan) -> String {
+        steps::describe_obstacle(obstacle, plan)
     }
-}
 
-async fn carry_out(
-    arguments: &RecoverArguments,
-    advice: &steps::Advice<'_>,
-    surveyed: Surveyed<'_>,
-    plan: &Plan,
-    spared: Option<BTreeSet<Incarnation>>,
-) -> Result<()> {
-    let config = advice.config;
-    let survey = &surveyed.survey;
-    if let Some(obstacle) = advice.obstacle(plan) {
-        bail!("nothing was changed. {obstacle}");
+    fn after_plan(&self, proposal: Proposal<'_>) -> Vec<String> {
+        self.advice(proposal).after_plan(proposal.survey, proposal.plan)
     }
-    let steps = advice.left_to_do(survey, plan);
-    match plan.action {
-        Action::Nothing | Action::Start => {}
-        Action::Keep => {
-            confirm(arguments.yes, "Keep this history?")?;
-            keep(config, survey, plan, advice.salvages).await?;
-        }
-        Action::Rejoin => {
-            confirm(arguments.yes, "Set this node's data aside?")?;
-            let aside = set_aside(&config.data_dir)?;
-            print_escaped(&format!("The data of this node is now in {}.", aside.display()))?;
-        }
-        Action::Begin => {
-            let history = &survey.histories[plan.history];
-            if !arguments.drill {
-                new_incarnation::ensure_members_stopped(&surveyed, &history.state).await?;
-            }
-            let has_node =
-                survey.local_history().is_some() || history.has_source(SourceKind::Member);
-            let cause = match (arguments.drill, has_node) {
-                (true, _) => IncarnationCause::Drill,
-                (false, true) => IncarnationCause::Recovery,
-                (false, false) => IncarnationCause::Restore,
-            };
-            let others = plan.shortfalls.iter().filter(|_| advice.salvages);
-            let new = NewIncarnation {
-                state: history.state.clone(),
-                cause,
-                salvage_from: others.map(|one| survey.histories[one.other].state.clone()).collect(),
-                may_lack_records: arguments.choose.is_some(),
-                running: match spared {
-                    Some(running) => running,
-                    None if arguments.drill || arguments.replace_original => BTreeSet::new(),
-                    None => surveyed.running_timelines(history.view()).await,
-                },
-            };
-            let prepared = new.prepare(config, surveyed)?;
-            confirm(arguments.yes, "Make this node the only member of the cluster?")?;
-            prepared.begin(config).await?;
-        }
-    }
-    print_lines(&steps)
-}
 
-/// Records the choice last, so that an interrupted command offers the missing keys again.
-async fn keep(config: &Config, survey: &Survey, plan: &Plan, salvages: bool) -> Result<()> {
-    let own = &survey.histories[plan.history];
-    ensure!(
-        own.view().cluster_version() >= LINEAGE_VERSION,
-        "this needs cluster version {LINEAGE_VERSION}; nothing was changed. Upgrade all members, or \
-         add the keys with `keystead cluster salvage`"
-    );
-    let mut client =
-        AdminClient::connect_local(&config.data_dir.join(AdminSocket::FILE_NAME)).await?;
-    let mut expected = own.view().stored_keys().clone();
-    for shortfall in plan.shortfalls.iter().filter(|_| salvages) {
-        let losses =
-            Vec::from_iter(shortfall.keys.iter().filter(|loss| loss.is_added_by_default()));
-        let other = &survey.histories[shortfall.other];
-        if let Some(source) = source_for_salvage(other).filter(|_| !losses.is_empty()) {
-            SourceRevocations::find(source, own, &[other], &[])?.advise(&mut client).await?;
-        }
-        add_keys(&mut client, own, &mut expected, other, &losses).await?;
+    fn left_to_do(&self, proposal: Proposal<'_>) -> Vec<String> {
+        self.advice(proposal).left_to_do(proposal.survey, proposal.plan)
     }
-    let request = ChooseHistoryRequest {
-        region: String::new(),
-        choice: survey.choice_for(own.view()).encode_to_vec(),
-        incarnation: own.view().incarnation().0,
-    };
-    client.root_of_trust().choose_history(request).await.into_message()?;
-    print_line("The cluster has recorded your choice.")
-}
-
-fn print_lines(lines: &[String]) -> Result<()> {
-    lines.iter().try_for_each(|line| print_escaped(line))
 }

@@ -4,25 +4,25 @@
 use std::path::{Path, PathBuf};
 use std::slice;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
-use keystead_admin::AdminSocket;
-use keystead_admin_api::client::{AdminClient, IntoMessage};
-use keystead_admin_api::proto::SalvageKeyRequest;
 use keystead_config::SYSTEM_CONFIG;
-use keystead_lifecycle::salvage::seal_requests;
-use keystead_recovery::{History, Survey};
+use keystead_recovery::procedures::Operator;
+use keystead_recovery::procedures::salvage::{
+    Selection, add_keys, named_histories, warn_of_stored_keys,
+};
+use keystead_recovery::{Survey, report};
 use keystead_state_machine::salvage::{Loss, note_on_source, repeating_command, spare_options};
-use keystead_state_machine::{Revocation, SALVAGE_VERSION, StoredKeys, View};
+use keystead_state_machine::{Revocation, SALVAGE_VERSION};
 use keystead_terminal::output::{self, OutputFormat, escape_controls, print_section};
-use keystead_terminal::prompt::{confirm, eprint_line};
+use keystead_terminal::prompt::eprint_line;
 use keystead_types::{CredentialId, KeyArn, KeyId};
 use serde_json::{Value, json};
 
+use crate::recover::local_machine::{self, LocalCluster, Terminal};
 use crate::recover::new_incarnation::RootKeyArguments;
 use crate::recover::revocations::{SourceRevocations, lasting_name};
-use crate::recover::state_choice::eprint_lines;
-use crate::recover::survey::{self, Access, Scope, report};
+use crate::recover::survey::{Access, Scope};
 
 /// Arguments of `keystead cluster salvage`.
 #[derive(Args)]
@@ -58,26 +58,34 @@ pub struct SalvageArguments {
     output: OutputFormat,
 }
 
+impl SalvageArguments {
+    fn selection(&self) -> Selection<'_> {
+        Selection { takes_all: self.all, keys: &self.keys }
+    }
+}
+
 pub async fn run(arguments: SalvageArguments) -> Result<()> {
     let config = arguments.root_key_args.config.harden_and_load()?;
-    let socket = config.data_dir.join(AdminSocket::FILE_NAME);
-    let mut client = AdminClient::connect_local(&socket).await?;
+    let mut cluster = LocalCluster::connect(&config).await?;
     let scope = Scope {
         reads_configured_places: !arguments.source_only,
         asks_members: !arguments.source_only,
         ..Scope::everything(Access::ReadOnly, slice::from_ref(&arguments.source))
     };
-    let survey =
-        Box::pin(survey::take(&config, &arguments.root_key_args.secrets, scope)).await?.survey;
+    let survey = Box::pin(local_machine::survey(&config, &arguments.root_key_args.secrets, scope))
+        .await?
+        .0
+        .survey;
+    let terminal = Terminal { is_confirmed: arguments.yes };
     let position = survey.local_history().filter(|position| survey.histories[*position].serves());
     let position = position.context("this node does not serve; run `keystead recover`")?;
     let own = &survey.histories[position];
     let ours = own.view();
     let others = named_histories(&survey, own)?;
-    eprint_lines(&report::gaps(&survey));
-    let losses_by_history = find_losses(&arguments, ours, &others);
+    terminal.notify_all(&report::gaps(&survey));
+    let losses_by_history = arguments.selection().find_losses(ours, &others);
     let losses = losses_by_history.concat();
-    let chosen = choose(&arguments, &losses)?;
+    let chosen = arguments.selection().choose(&losses)?;
     let revocations = others.iter().flat_map(|other| ours.revocations_in(other.view()));
     let source = lasting_name(&arguments.source);
     let repeatable = SourceRevocations::find(source, own, &others, &arguments.spare)?;
@@ -88,7 +96,7 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
         ));
     }
     for other in &others {
-        warn_of_stored_keys(ours, other.view());
+        warn_of_stored_keys(ours, other.view(), &terminal);
     }
     mention_other_sources(&survey, position);
     let repeats = arguments.repeat_revocations && repeatable.count() > 0;
@@ -113,7 +121,7 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
         questions.push(format!("Repeat {count} revocations? Ended credentials never work again."));
     }
     if !questions.is_empty() {
-        confirm(arguments.yes, &questions.join(" "))?;
+        terminal.confirm(&questions.join(" "))?;
     }
     if chosen.is_empty() {
         let hint = match losses.iter().any(|loss| loss.obstacle.is_none()) {
@@ -123,11 +131,12 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
         eprint_line(&format!("Nothing was added.{hint}"));
     } else {
         // The advice comes first, so that an interruption cannot lose it.
-        repeatable.advise(&mut client).await?;
+        repeatable.advise(&mut cluster.client).await?;
         let mut expected = ours.stored_keys().clone();
         for (other, losses) in others.iter().zip(&losses_by_history) {
-            let chosen = Vec::from_iter(losses.iter().filter(|loss| is_chosen(&arguments, loss)));
-            add_keys(&mut client, own, &mut expected, other, &chosen).await?;
+            let chosen =
+                Vec::from_iter(losses.iter().filter(|loss| arguments.selection().includes(loss)));
+            add_keys(&mut cluster, own, &mut expected, other, &chosen).await?;
         }
         let complete = chosen.iter().filter(|loss| loss.conflicting_stored_keys.is_empty()).count();
         let (added, left) = (chosen.len(), losses.len() - complete);
@@ -139,7 +148,7 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     }
     mention_left_revocations(&arguments, &repeatable);
     if arguments.repeat_revocations {
-        repeatable.repeat(&mut client).await?;
+        repeatable.repeat(&mut cluster.client).await?;
     }
     Ok(())
 }
@@ -170,76 +179,9 @@ fn mention_left_revocations(arguments: &SalvageArguments, repeatable: &SourceRev
     eprint_line(&format!("  {}", escape_controls(&command)));
 }
 
-/// Returns the losses of each history. Its stored keys may conflict with those that an earlier one adds.
-fn find_losses(arguments: &SalvageArguments, ours: &View, others: &[&History]) -> Vec<Vec<Loss>> {
-    let mut expected = ours.stored_keys().clone();
-    let mut losses_by_history = Vec::new();
-    for other in others {
-        let losses = ours.losses_after(&expected, other.view());
-        for loss in losses.iter().filter(|loss| is_chosen(arguments, loss)) {
-            ours.expect_salvage(&mut expected, other.view(), loss);
-        }
-        losses_by_history.push(losses);
-    }
-    losses_by_history
-}
-
-/// Warns of the stored keys of `other` that clients do not get from `ours`, even after a salvage.
-pub fn warn_of_stored_keys(ours: &View, other: &View) {
-    for conflict in ours.stored_key_conflicts(other) {
-        eprint_line(&format!("warning: {conflict}."));
-    }
-}
-
 fn parse_key_id(text: &str) -> Result<KeyId, String> {
     let by_arn = text.parse::<KeyArn>().map(|arn| arn.id).ok();
     by_arn.or_else(|| text.parse().ok()).ok_or_else(|| "it is not a key id or ARN".to_owned())
-}
-
-/// Adds keys of another history to the cluster that serves. `expected` begins as its stored keys.
-pub async fn add_keys(
-    client: &mut AdminClient,
-    own: &History,
-    expected: &mut StoredKeys,
-    other: &History,
-    losses: &[&Loss],
-) -> Result<()> {
-    let requests =
-        losses.iter().map(|loss| seal_requests(&own.state, expected, &other.state, &loss.key));
-    let requests: Vec<_> = requests.collect::<Result<_, _>>()?;
-    let source = &other.sources[0].location;
-    for (added, (loss, of_key)) in losses.iter().zip(requests).enumerate() {
-        for sealed_key in of_key {
-            let request =
-                SalvageKeyRequest { region: String::new(), sealed_key, source: source.clone() };
-            let answer = client.root_of_trust().salvage_key(request).await.into_message();
-            answer.with_context(|| {
-                format!(
-                    "add key {}, after {added} others; repeat the command to go on",
-                    loss.key.id
-                )
-            })?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns the histories of this cluster that the operator's source has. An archive may have several.
-fn named_histories<'s>(survey: &'s Survey, own: &History) -> Result<Vec<&'s History>> {
-    let cluster = own.view().cluster_id().context("this node has no state")?;
-    let named = survey.histories.iter().filter(|history| history.is_named());
-    let found =
-        Vec::from_iter(named.filter(|history| history.view().cluster_id() == Some(cluster)));
-    if !found.is_empty() {
-        return Ok(found);
-    }
-    if let Some(other) = survey.clusters_in_question().into_iter().find(|other| *other != cluster) {
-        bail!("the source is of cluster {other}, and this is cluster {cluster}");
-    }
-    match survey.unread.iter().find(|unread| unread.is_named) {
-        Some(unread) => bail!("{unread}"),
-        None => bail!("the source has no state that can be read"),
-    }
 }
 
 fn mention_other_sources(survey: &Survey, position: usize) {
@@ -252,24 +194,6 @@ fn mention_other_sources(survey: &Survey, position: usize) {
             ));
         }
     }
-}
-
-fn choose<'l>(arguments: &SalvageArguments, losses: &'l [Loss]) -> Result<Vec<&'l Loss>> {
-    for id in &arguments.keys {
-        match losses.iter().find(|loss| loss.key.id == *id).map(|loss| loss.obstacle) {
-            None => {
-                bail!("the source has nothing of key {id} that is missing; nothing was changed")
-            }
-            Some(Some(why)) => bail!("key {id} cannot be added: {why}; nothing was changed"),
-            Some(None) => {}
-        }
-    }
-    Ok(losses.iter().filter(|loss| is_chosen(arguments, loss)).collect())
-}
-
-fn is_chosen(arguments: &SalvageArguments, loss: &Loss) -> bool {
-    let is_named = arguments.keys.contains(&loss.key.id) && loss.obstacle.is_none();
-    is_named || (arguments.all && loss.is_added_by_default())
 }
 
 fn print_comparison(
@@ -290,7 +214,7 @@ fn print_comparison(
             "Materials": loss.missing_materials,
             "StoredKeys": loss.missing_stored_keys,
             "ConflictingStoredKeys": loss.conflicting_stored_keys,
-            "Chosen": is_chosen(arguments, loss),
+            "Chosen": arguments.selection().includes(loss),
             "Note": note.or_else(|| has_conflicts.then(|| report::conflicting_stored_keys(loss))),
         })
     };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use keystead_config::Config;
 use keystead_install::packaged_service::is_run_by_install;
-use keystead_recovery::{Action, Plan, Problem, Shortfall, SourceKind, Survey};
+use keystead_recovery::{Action, Obstacle, Plan, Problem, Shortfall, SourceKind, Survey, report};
 use keystead_state_machine::RecordId;
 use keystead_state_machine::salvage::{Loss, repeating_command};
 use keystead_types::KeyState;
@@ -13,7 +13,6 @@ use keystead_types::KeyState;
 use super::chart_steps::ChartAdvice;
 use crate::recover::platform::{Chart, Step, how_to_choose, machine};
 use crate::recover::revocations::source_for_salvage;
-use crate::recover::survey::report;
 
 pub struct Advice<'a> {
     pub config: &'a Config,
@@ -24,6 +23,16 @@ pub struct Advice<'a> {
     pub replaces_original: bool,
     pub is_chosen: bool,
     pub sources: &'a [PathBuf],
+}
+
+pub fn describe_obstacle(obstacle: Obstacle, plan: &Plan) -> String {
+    match obstacle {
+        Obstacle::OtherHistoryServes => format!(
+            "These members serve another history: {}. Stop them, and repeat this command.",
+            plan.must_stop.join(", ")
+        ),
+        Obstacle::NodeRuns => machine::stop_and_repeat(),
+    }
 }
 
 impl Advice<'_> {
@@ -110,17 +119,7 @@ impl Advice<'_> {
 
     /// Returns what the operator must do before the plan can be carried out.
     pub fn obstacle(&self, plan: &Plan) -> Option<String> {
-        if matches!(plan.action, Action::Nothing | Action::Keep) {
-            return None;
-        }
-        if !plan.must_stop.is_empty() {
-            return Some(format!(
-                "These members serve another history: {}. Stop them, and repeat this command.",
-                plan.must_stop.join(", ")
-            ));
-        }
-        let needs_directory = plan.action != Action::Start;
-        (self.is_running && needs_directory).then(machine::stop_and_repeat)
+        plan.obstacle(self.is_running).map(|obstacle| describe_obstacle(obstacle, plan))
     }
 
     pub fn after_plan(&self, survey: &Survey, plan: &Plan) -> Vec<String> {
@@ -154,12 +153,7 @@ impl Advice<'_> {
         let mut steps = Vec::new();
         match plan.action {
             Action::Nothing | Action::Keep => {
-                let is_behind = |source: &&keystead_recovery::Source| {
-                    source.kind == SourceKind::Member
-                        && (!source.serves() || plan.must_stop.contains(&source.location))
-                };
-                let members = survey.nodes().map(|(source, _)| source).filter(is_behind);
-                let names = Vec::from_iter(members.map(|source| source.location.as_str()));
+                let names = survey.members_to_recover(plan);
                 if !names.is_empty() {
                     steps.push(machine::recover_others(&names.join(", ")));
                 }

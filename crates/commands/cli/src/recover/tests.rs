@@ -6,7 +6,7 @@ use keystead_config::Config;
 use keystead_crypto::keyring::{Keyring, RootKey};
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_recovery::{
-    Action, History, Plan, Problem, Shortfall, Source, SourceKind, Survey, Unread,
+    Action, History, Plan, Problem, Shortfall, Source, SourceKind, Survey, Unread, report,
 };
 use keystead_state_machine::proto::command::Operation;
 use keystead_state_machine::proto::{self, outcome};
@@ -16,7 +16,6 @@ use keystead_types::{KeyId, KeySpec, KeyUsage, Origin};
 use super::chart_steps::ChartAdvice;
 use super::steps::Advice;
 use crate::recover::platform::{Chart, Container, Step};
-use crate::recover::survey::report;
 
 const ACCOUNT: u64 = 111_122_223_333;
 const COMMON_KEY: &str = "01010101-0101-4101-8101-010101010101";

@@ -84,10 +84,10 @@ impl<'a> Members<'a> {
     }
 
     /// Names the members that were not read in the survey, and returns their addresses.
-    pub fn finish(self, survey: &mut Survey) -> BTreeSet<String> {
+    pub fn finish(&mut self, survey: &mut Survey) -> BTreeSet<String> {
         let mut unheard = self.addresses(survey);
         let own_address = self.own_address();
-        for (address, answer) in self.answers {
+        for (address, answer) in std::mem::take(&mut self.answers) {
             let problem = match answer {
                 Answer::Complete => {
                     unheard.remove(&address);

@@ -1,10 +1,8 @@
-//! Takes the survey for a command: this node, the members, and the places of the configuration.
+//! The sources of a survey: this node, the members, and the places of the configuration.
 
 mod members;
 mod nodes;
-pub mod report;
 mod root_keys;
-mod running;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,13 +11,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use keystead_backups::archive::RollCall;
 use keystead_config::Config;
 use keystead_install::SecretArguments;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_node::setup::configured_places;
 use keystead_object_store::{ErrorKind, Storage};
+use keystead_recovery::procedures::Sources;
 use keystead_recovery::{Inventory, Place, ReadSettings, Survey};
 use keystead_terminal::output::escape_controls;
 use keystead_terminal::prompt::eprint_line;
@@ -29,7 +27,7 @@ use crate::recover::archive::{is_place, parse_place};
 use members::Members;
 pub use members::is_listening;
 pub use nodes::{Access, download_backup, is_running};
-use root_keys::KnownRootKeys;
+pub use root_keys::KnownRootKeys;
 
 /// What a command wants of the survey.
 pub struct Scope<'a> {
@@ -41,14 +39,6 @@ pub struct Scope<'a> {
     pub until: Option<UnixMillis>,
     /// A backup for named archives whose own base is lost.
     pub base: Option<&'a Path>,
-}
-
-pub struct Surveyed<'a> {
-    pub survey: Survey,
-    pub root_keys: KnownRootKeys<'a>,
-    /// The addresses of the members that have not given their state. They may run all the same.
-    pub unheard_addresses: BTreeSet<String>,
-    roll_calls: Vec<RollCall>,
 }
 
 impl<'a> Scope<'a> {
@@ -64,65 +54,105 @@ impl<'a> Scope<'a> {
     }
 }
 
-pub async fn take<'a>(
+/// The files, buckets and members that a command can reach from this machine.
+pub struct LocalSources<'a> {
     config: &'a Config,
-    secrets: &'a SecretArguments,
-    scope: Scope<'_>,
-) -> Result<Surveyed<'a>> {
-    let mut survey = Survey::default();
-    let mut root_keys = KnownRootKeys::new(&config.seals, secrets)?;
-    let mut inventory = Inventory::default();
-    let mut files = Vec::new();
-    let mut data_dirs = Vec::new();
-    for path in scope.named {
-        match find_named(config, path).await.with_context(|| format!("read {}", path.display()))? {
-            Named::Place(found) => inventory.extend(found),
-            Named::Backup(backup) => files.push((path, backup)),
-            Named::DataDirectory => data_dirs.push(path),
+    scope: Scope<'a>,
+    members: Members<'a>,
+    named_backups: Vec<(&'a Path, NamedBackup)>,
+    named_data_dirs: Vec<&'a Path>,
+    pub root_keys: KnownRootKeys<'a>,
+    /// The addresses of the members that have not given their state. They may run all the same.
+    pub unheard_addresses: BTreeSet<String>,
+}
+
+impl<'a> LocalSources<'a> {
+    pub fn new(config: &'a Config, secrets: &SecretArguments, scope: Scope<'a>) -> Result<Self> {
+        Ok(Self {
+            config,
+            scope,
+            members: Members::new(config),
+            named_backups: Vec::new(),
+            named_data_dirs: Vec::new(),
+            root_keys: KnownRootKeys::new(&config.seals, secrets)?,
+            unheard_addresses: BTreeSet::new(),
+        })
+    }
+}
+
+impl Sources for LocalSources<'_> {
+    async fn list_places(&mut self) -> Result<Inventory> {
+        let config = self.config;
+        let mut inventory = Inventory::default();
+        for path in self.scope.named {
+            match find_named(config, path)
+                .await
+                .with_context(|| format!("read {}", path.display()))?
+            {
+                Named::Place(found) => inventory.extend(found),
+                Named::Backup(backup) => self.named_backups.push((path, backup)),
+                Named::DataDirectory => self.named_data_dirs.push(path),
+            }
         }
-    }
-    if scope.until.is_some() || scope.base.is_some() {
-        ensure!(!inventory.archives.is_empty(), "--until and --base need an archive");
-    }
-    if scope.reads_configured_places {
-        inventory.extend(Inventory::list(&configured_places(config), &config.region).await);
-    }
-    inventory.open_archives().await;
-    let roll_calls = running::prepare_roll_calls(config, &inventory);
-    if let Some(path) = scope.base {
-        add_base(&mut inventory, path).with_context(|| format!("read {}", path.display()))?;
+        if self.scope.until.is_some() || self.scope.base.is_some() {
+            ensure!(!inventory.archives.is_empty(), "--until and --base need an archive");
+        }
+        if self.scope.reads_configured_places {
+            inventory.extend(Inventory::list(&configured_places(config), &config.region).await);
+        }
+        Ok(inventory)
     }
 
-    nodes::add_this_node(&mut survey, config, scope.access, &mut root_keys).await?;
-    for (path, backup) in files {
-        survey.add_backup(backup, path.display().to_string(), true, &mut root_keys);
+    fn archive_places(&self) -> Vec<String> {
+        let destinations =
+            self.config.backups.iter().flat_map(|backups| &backups.archive_destinations);
+        destinations.map(|destination| destination.storage().name().to_owned()).collect()
     }
-    for path in data_dirs {
-        let added = nodes::add_named_data_dir(&mut survey, config, path, &mut root_keys);
-        added.with_context(|| format!("read {}", path.display()))?;
+
+    async fn add_local(&mut self, survey: &mut Survey, inventory: &mut Inventory) -> Result<()> {
+        if let Some(path) = self.scope.base {
+            add_base(inventory, path).with_context(|| format!("read {}", path.display()))?;
+        }
+        nodes::add_this_node(survey, self.config, self.scope.access, &mut self.root_keys).await?;
+        for (path, backup) in self.named_backups.drain(..) {
+            survey.add_backup(backup, path.display().to_string(), true, &mut self.root_keys);
+        }
+        for path in &self.named_data_dirs {
+            let added = nodes::add_named_data_dir(survey, self.config, path, &mut self.root_keys);
+            added.with_context(|| format!("read {}", path.display()))?;
+        }
+        Ok(())
     }
-    let mut members = Members::new(config);
-    if scope.asks_members {
-        members.ask(&mut survey, &mut root_keys).await;
+
+    async fn ask_members(&mut self, survey: &mut Survey) {
+        if self.scope.asks_members {
+            self.members.ask(survey, &mut self.root_keys).await;
+        }
     }
-    let settings = ReadSettings {
-        until: scope.until,
-        records_in: (scope.access == Access::Exclusive).then_some(&*config.data_dir),
-        progress: None,
-    };
-    read_with_progress(&mut survey, inventory, &mut root_keys, settings).await?;
-    nodes::add_old_data(&mut survey, config, &mut root_keys);
-    if scope.asks_members {
-        // Without the join secret, it takes a root key to ask, and the archive may have given the first.
-        members.ask(&mut survey, &mut root_keys).await;
+
+    async fn read(&mut self, survey: &mut Survey, inventory: Inventory) -> Result<()> {
+        let settings = ReadSettings {
+            until: self.scope.until,
+            records_in: (self.scope.access == Access::Exclusive).then_some(&*self.config.data_dir),
+            progress: None,
+        };
+        read_with_progress(survey, inventory, &mut self.root_keys, settings).await
     }
-    let unheard_addresses = members.finish(&mut survey);
-    Ok(Surveyed { survey, root_keys, unheard_addresses, roll_calls })
+
+    fn add_old_data(&mut self, survey: &mut Survey) {
+        nodes::add_old_data(survey, self.config, &mut self.root_keys);
+    }
+
+    fn note_unheard_members(&mut self, survey: &mut Survey) {
+        self.unheard_addresses = self.members.finish(survey);
+    }
 }
+
+type NamedBackup = Backup<BufReader<Box<dyn Read>>>;
 
 enum Named {
     Place(Inventory),
-    Backup(Backup<BufReader<Box<dyn Read>>>),
+    Backup(NamedBackup),
     DataDirectory,
 }
 

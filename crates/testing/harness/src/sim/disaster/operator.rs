@@ -6,13 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use keystead_raft::traits::Clock;
-use keystead_recovery::Inventory;
 use keystead_state_machine::proto::command::Operation;
 use keystead_state_machine::proto::{ResetTime, Tick};
 use tokio::time::sleep;
 
 use super::change::Change;
-use super::command;
+use super::command::{self, Reach, SimulatedMachine};
 use super::judge::served_view;
 use super::recovery::Recovery;
 use super::site::Site;
@@ -87,9 +86,10 @@ impl<'a> Operator<'a> {
         site.stop(host).await;
         site.delete_old_data();
         let machine = &self.hosts[host];
-        let survey = command::take_survey(site, machine, Inventory::default(), Vec::new()).await?;
-        let plan = survey.plan(survey.local_history().context("the disk has no state")?);
-        command::begin(site, machine, &survey, &plan, &mut self.rng)?;
+        let (surveyed, _) = command::survey(site, machine, Reach::Nothing).await?;
+        SimulatedMachine { site, host: machine, rng: &mut self.rng }
+            .recover_own_state(surveyed)
+            .await?;
         site.start(host).await;
         sleep(DETECTION_TIME).await;
         site.judge.check_that_others_serve(host).await;

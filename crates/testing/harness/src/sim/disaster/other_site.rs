@@ -7,6 +7,7 @@ use fastrand::Rng;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use super::command::{Reach, SimulatedMachine};
 use super::judge::served_view;
 use super::site::Site;
 use super::{command, workload};
@@ -25,10 +26,10 @@ pub(super) async fn run_copy(site: &Site, rng: &mut Rng) -> Result<()> {
     let first = &site.spare_hosts()[0];
     if rng.u8(..4) == 0 {
         site.lose_data(first.id);
-        let inventory = command::list_bucket(site).await;
-        let survey = command::take_survey(site, first, inventory, Vec::new()).await?;
-        let plan = survey.plan(survey.propose(|_| true).context("the bucket has no state")?);
-        command::begin(site, first, &survey, &plan, rng)?;
+        let (surveyed, _) = command::survey(site, first, Reach::Bucket).await?;
+        let proposed = surveyed.survey.propose(|_| true).context("the bucket has no state")?;
+        let chosen = surveyed.survey.name_of(proposed);
+        SimulatedMachine { site, host: first, rng }.recover(surveyed, Some(&chosen)).await?;
         site.connect_spare_hosts_to_bucket_only();
         site.start(first.id).await;
     } else {

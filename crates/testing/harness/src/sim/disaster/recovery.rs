@@ -1,6 +1,6 @@
 //! The operator runs `keystead recover` on machine after machine, and does what it prints.
 //!
-//! The steps are those of `cli/src/recover/steps.rs`. Beyond them, the operator only sees which nodes do
+//! The steps after each command are those of `cli/recover/steps.rs`. Beyond them, the operator only sees which nodes do
 //! not serve or alert, and their messages advise the same command.
 
 use std::collections::VecDeque;
@@ -10,13 +10,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use futures::future::join_all;
+use keystead_lifecycle::recovery::RecoverySource;
 use keystead_raft::MembershipStatus;
-use keystead_recovery::{Action, Plan, Problem, SourceKind, Survey};
+use keystead_recovery::procedures::Surveyed;
+use keystead_recovery::{Action, Obstacle, Plan, Problem, SourceKind, Survey};
 use keystead_state_machine::proto::command::Operation;
 use keystead_types::Incarnation;
 use tokio::time::timeout;
 
 use super::change::Change;
+use super::command::{Reach, SimulatedMachine};
 use super::judge::served_view;
 use super::site::Site;
 use super::{command, workload};
@@ -94,43 +97,40 @@ impl<'a> Recovery<'a> {
     async fn run_command(&mut self, host: &Host) -> Result<()> {
         let site = self.site;
         site.note("surveys", host.id);
-        let (survey, reachable) = self.survey_under_observation(host).await?;
-        let Some(plan) = self.choose(&survey) else {
+        let (surveyed, reachable) = self.survey_under_observation(host).await?;
+        let survey = &surveyed.survey;
+        let Some(plan) = self.choose(survey) else {
             ensure!(site.bucket.is_down(), "the survey finds no state");
             site.end_outage();
             self.next_hosts.push_front(host.id);
             return Ok(());
         };
-        command::describe(&survey, &plan).iter().for_each(|line| site.world.trace_event(line));
+        command::describe(survey, &plan).iter().for_each(|line| site.world.trace_event(line));
         if self.remove_obstacle(host, &plan).await {
             self.chosen = plan.needs_choice().then(|| survey.name_of(plan.history));
             self.next_hosts.push_front(host.id);
             return Ok(());
         }
         site.plan_judge.check_plan(&plan, survey.histories[plan.history].view(), &reachable)?;
-        self.carry_out(host, &survey, &plan).await
+        self.carry_out(host, surveyed, &plan).await
     }
 
     /// Also returns the changes that the sources have, as the judge knows them.
-    async fn survey_under_observation(&self, host: &Host) -> Result<(Survey, Vec<Change>)> {
+    async fn survey_under_observation(&self, host: &Host) -> Result<(Surveyed, Vec<Change>)> {
         let site = self.site;
         let mut states = site.bucket.reachable_states();
         states.extend(site.old_data(host.id).iter().map(|old| Arc::new(old.view.clone())));
-        if site.has_data(host.id) && host.running_node().is_none() {
-            states.push(Arc::new(host.take_image().read()?.view));
-        }
-        let inventory = command::list_bucket(site).await;
-        let answers = command::ask_members(site.members()).await;
-        states.extend(answers.iter().map(|answer| Arc::new(answer.stored.view.clone())));
+        let (surveyed, node_states) = command::survey(site, host, Reach::BucketAndMembers).await?;
+        states.extend(node_states);
         let reachable = site.plan_judge.note_sources(&states);
-        let survey = command::take_survey(site, host, inventory, answers).await?;
+        let survey = &surveyed.survey;
         let names_bucket = survey.unread.iter().any(|one| one.kind == SourceKind::Place);
         ensure!(names_bucket || !site.bucket.is_down(), "the survey does not name the bucket");
         for unread in &survey.unread {
             let is_damaged = matches!(unread.problem, Problem::Damaged(_));
             ensure!(!is_damaged, "no fault has touched a file, but {unread}");
         }
-        Ok((survey, reachable))
+        Ok((surveyed, reachable))
     }
 
     fn choose(&mut self, survey: &Survey) -> Option<Plan> {
@@ -156,54 +156,58 @@ impl<'a> Recovery<'a> {
 
     /// Returns whether the command has refused, and has said to stop nodes and repeat it.
     async fn remove_obstacle(&self, host: &Host, plan: &Plan) -> bool {
-        if matches!(plan.action, Action::Nothing | Action::Keep) {
-            return false;
+        let to_stop = match plan.obstacle(host.running_node().is_some()) {
+            Some(Obstacle::OtherHistoryServes) => self.hosts_named(&plan.must_stop),
+            Some(Obstacle::NodeRuns) => vec![host.id],
+            None => return false,
+        };
+        for host in to_stop {
+            self.site.stop(host).await;
         }
-        let mut to_stop = self.hosts_named(&plan.must_stop);
-        if to_stop.is_empty() && plan.action != Action::Start {
-            if host.running_node().is_none() {
-                // The lock on the data directory keeps the supervisor from starting the node.
-                self.site.stop(host.id).await;
-                return false;
-            }
-            to_stop.push(host.id);
-        }
-        for host in &to_stop {
-            self.site.stop(*host).await;
-        }
-        !to_stop.is_empty()
+        true
     }
 
-    async fn carry_out(&mut self, host: &Host, survey: &Survey, plan: &Plan) -> Result<()> {
+    /// Runs the command, and then does what it leaves to the operator.
+    async fn carry_out(&mut self, host: &Host, surveyed: Surveyed, plan: &Plan) -> Result<()> {
         let site = self.site;
+        let survey = &surveyed.survey;
+        // The command frees its survey.
+        let states: Vec<_> = survey.histories.iter().map(|history| history.state.clone()).collect();
+        let members_behind = self.hosts_named(&survey.members_to_recover(plan));
+        let is_undisputed = survey.propose(|_| true) == Some(plan.history)
+            && !plan.needs_choice()
+            && survey.contenders(plan).is_empty();
+        let chosen = (!is_undisputed).then(|| survey.name_of(plan.history));
+        if matches!(plan.action, Action::Rejoin | Action::Begin) {
+            // The lock on the data directory keeps the supervisor from starting the node.
+            site.stop(host.id).await;
+        }
+        if plan.action == Action::Begin {
+            site.judge.note_disaster();
+        }
+        let mut machine = SimulatedMachine { site, host, rng: &mut self.rng };
+        machine.recover(surveyed, chosen.as_deref()).await?;
         match plan.action {
-            Action::Nothing => self.turn_to(self.members_behind(survey, plan)).await,
+            Action::Nothing => self.turn_to(members_behind).await,
             Action::Keep => {
                 site.note("histories kept", host.id);
-                command::keep(host, survey, plan).await?;
-                self.work_through_lists(host, survey, plan).await?;
-                self.turn_to(self.members_behind(survey, plan)).await;
+                self.work_through_lists(host, &states, plan).await?;
+                self.turn_to(members_behind).await;
             }
             Action::Start if host.running_node().is_some() => {
                 site.wait_until_serving(host.id).await;
             }
             Action::Start | Action::Rejoin => {
-                if plan.action == Action::Rejoin {
-                    site.note("disks moved aside", host.id);
-                    site.set_data_aside(host.id)?;
-                }
-                self.start(host, survey.histories[plan.history].view().incarnation()).await?;
+                self.start(host, states[plan.history].view().incarnation()).await?;
                 if !plan.shortfalls.is_empty() {
                     self.next_hosts.push_back(host.id);
                 }
             }
             Action::Begin => {
-                site.judge.note_disaster();
-                command::begin(site, host, survey, plan, &mut self.rng)?;
                 self.founder = Some(host.id);
                 site.start(host.id).await;
                 ensure!(site.wait_until_serving(host.id).await, "the new cluster does not serve");
-                self.work_through_lists(host, survey, plan).await?;
+                self.work_through_lists(host, &states, plan).await?;
                 let others = (0..site.members().len()).filter(|other| *other != host.id);
                 self.turn_to(others.collect()).await;
             }
@@ -238,20 +242,18 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    fn members_behind(&self, survey: &Survey, plan: &Plan) -> Vec<HostId> {
-        let mut names = plan.must_stop.clone();
-        let idle = survey.nodes().filter(|(_, node)| !node.serves);
-        names.extend(idle.map(|(source, _)| source.location.clone()));
-        self.hosts_named(&names)
-    }
-
-    fn hosts_named(&self, names: &[String]) -> Vec<HostId> {
-        let named = self.site.members().iter().filter(|host| names.contains(&host.member().name));
-        named.map(|host| host.id).collect()
+    fn hosts_named(&self, names: &[impl AsRef<str>]) -> Vec<HostId> {
+        let is_named = |host: &&Host| names.iter().any(|name| name.as_ref() == host.member().name);
+        self.site.members().iter().filter(is_named).map(|host| host.id).collect()
     }
 
     /// Repeats the listed revocations, and salvages the keys that the command has left out.
-    async fn work_through_lists(&self, host: &Host, survey: &Survey, plan: &Plan) -> Result<()> {
+    async fn work_through_lists(
+        &self,
+        host: &Host,
+        states: &[RecoverySource],
+        plan: &Plan,
+    ) -> Result<()> {
         let world = &self.site.world;
         for shortfall in &plan.shortfalls {
             for revocation in &shortfall.revocations {
@@ -266,9 +268,8 @@ impl<'a> Recovery<'a> {
             for loss in &shortfall.keys {
                 world.increment_counter("keys salvaged");
                 if !loss.is_added_by_default() {
-                    let other = &survey.histories[shortfall.other].state;
-                    let add =
-                        survey.histories[plan.history].state.salvage_command(other, &loss.key)?;
+                    let other = &states[shortfall.other];
+                    let add = states[plan.history].salvage_command(other, &loss.key)?;
                     propose_patiently(host, Operation::SalvageKey(add)).await?;
                 }
             }

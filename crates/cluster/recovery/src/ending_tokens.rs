@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use keystead_state_machine::View;
-use serde_json::{Value, json};
 
 /// Returns the lines of the notice. There are none if the state has no live token.
 pub fn describe(view: &View) -> Vec<String> {
@@ -20,14 +19,9 @@ pub fn describe(view: &View) -> Vec<String> {
     std::iter::once(heading.to_owned()).chain(lines).collect()
 }
 
-pub fn to_json(view: &View) -> Vec<Value> {
-    let owners = count_by_owner(view).into_iter();
-    owners.map(|(owner, count)| json!({ "Owner": owner, "Tokens": count })).collect()
-}
-
 /// Counts the tokens that were live at the time of the state. One that has expired since may have
 /// been renewed by a change that is lost.
-fn count_by_owner(view: &View) -> BTreeMap<String, usize> {
+pub fn count_by_owner(view: &View) -> BTreeMap<String, usize> {
     let tokens = view.tokens();
     let mut counts = BTreeMap::new();
     for token in tokens.all().filter(|one| tokens.live(&one.accessor, view.clock()).is_some()) {

@@ -1,21 +1,22 @@
 //! The guard of the commands that are told which state to take: `cluster recover` and `backup restore`.
 
 use anyhow::{Result, bail, ensure};
-use keystead_recovery::{Caution, Survey};
-use keystead_terminal::output::escape_controls;
-use keystead_terminal::prompt::eprint_line;
 
-use crate::recover::survey::report;
+use super::environment::Operator;
+use crate::caution::Caution;
+use crate::report;
+use crate::survey::Survey;
 
 /// Refuses a history that lacks something which another source has, unless the operator has chosen it.
 /// The caller judges the faults of the sources that the operator has named.
 ///
 /// With `is_copy`, the new cluster replaces nothing, so it need not have the changes of earlier copies.
-pub fn ensure_nothing_is_dropped(
+pub(super) fn ensure_nothing_is_dropped(
     survey: &Survey,
     position: usize,
     is_chosen: bool,
     is_copy: bool,
+    operator: &impl Operator,
 ) -> Result<()> {
     let history = &survey.histories[position];
     let matters = |other: usize| !(is_copy && survey.histories[other].is_copy_beside(history));
@@ -31,16 +32,18 @@ pub fn ensure_nothing_is_dropped(
     if shortfalls.is_empty() && cautions.is_empty() {
         return Ok(());
     }
-    eprint_lines(&report::histories(survey));
+    operator.notify_all(&report::histories(survey));
     let contenders = survey.contenders(&survey.plan(position));
-    eprint_lines(&match contenders.is_empty() {
+    operator.notify_all(&match contenders.is_empty() {
         true => report::shortfalls(survey, position, &shortfalls),
         false => report::mutual_shortfalls(survey, &contenders),
     });
     let mut alternatives = survey.named_alternatives(position, is_chosen);
     alternatives.retain(|other| matters(*other));
     ensure_one_is_named(survey, position, &alternatives)?;
-    eprint_lines(&Vec::from_iter(cautions.iter().map(|caution| format!("Take care: {caution}."))));
+    operator.notify_all(&Vec::from_iter(
+        cautions.iter().map(|caution| format!("Take care: {caution}.")),
+    ));
     let name = survey.name_of(position);
     ensure!(
         is_chosen,
@@ -48,7 +51,7 @@ pub fn ensure_nothing_is_dropped(
          recover` proposes the plan that loses least, and lets you choose any history. To go on with \
          this state, add --choose-this-state"
     );
-    eprint_line(&format!(
+    operator.notify(&format!(
         "You have chosen history {name}. `keystead cluster salvage` can add keys later."
     ));
     Ok(())
@@ -64,7 +67,8 @@ fn ensure_one_is_named(survey: &Survey, position: usize, alternatives: &[usize])
     positions.sort_unstable();
     let sources = Vec::from_iter(positions.into_iter().map(|at| {
         let source = &survey.histories[at].sources[0];
-        let location = escape_controls(&source.location);
+        // An error is printed with its line breaks and tabs, and with all other controls escaped.
+        let location = source.location.replace('\n', "\\n").replace('\t', "\\t");
         format!("{location} (history {}, up to {})", survey.name_of(at), source.time)
     }));
     bail!(
@@ -73,8 +77,4 @@ fn ensure_one_is_named(survey: &Survey, position: usize, alternatives: &[usize])
          it, and adds the keys of the others. Name one to restore it alone: {}",
         sources.join(", ")
     )
-}
-
-pub fn eprint_lines(lines: &[String]) {
-    lines.iter().for_each(|line| eprint_line(&escape_controls(line)));
 }

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_recovery::{History, Shortfall, SourceKind, Survey};
 use keystead_state_machine::RecordId;
 use keystead_state_machine::proto::IncarnationCause;
 use keystead_state_machine::salvage::{Loss, Obstacle};
 use keystead_types::{Incarnation, UnixMillis};
+
+use crate::history::{History, Shortfall};
+use crate::source::SourceKind;
+use crate::survey::Survey;
 
 /// Missing keys and revocations are listed in full, and so many of the other changes.
 const MAX_OTHER_CHANGES: usize = 20;
