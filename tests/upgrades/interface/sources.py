@@ -4,6 +4,7 @@ chart's values and the public items of the client crate."""
 import json
 import re
 
+import declared_settings
 import yaml
 from upgrades.interface.facts import Fact, Kind, stated_defaults
 
@@ -15,8 +16,12 @@ NOT_FOR_USERS = {"tests", "tests.rs", "testing", "harness", "testkit", "test-hoo
 def of_tree(root):
     # Up to 0.6.0, all crates were in one folder.
     code = texts(root, "crates/**/src/**/*.rs")
+    if (root / declared_settings.TABLE).exists():
+        for setting in declared_settings.read(root):
+            default = f"default: {setting.default}" if setting.default else ""
+            yield from setting_facts(setting.section, setting.name, default)
     for table in re.findall(r"^[\w() ]*const \w+: [^=]*= &?\[\n.*?^\];", code, re.M | re.S):
-        # The two tables of settings have had several names and places.
+        # Up to 0.6.0, the two tables of settings had several names and places.
         if '"shutdown_grace",' in table or '"oidc.issuer",' in table:
             yield from settings(table)
     yield from metrics(code)
@@ -38,9 +43,13 @@ def texts(root, pattern):
 
 def settings(table):
     for section, name, about in re.findall(r'\(\s*"([\w.]*)",\s*"(\w+)",\s*"([^"]*)"', table):
-        yield Fact(Kind.SETTING, f"[{section}]", name)
-        for value in stated_defaults(about):
-            yield Fact(Kind.DEFAULT, f"[{section}]", f"{name}={value}")
+        yield from setting_facts(section, name, about)
+
+
+def setting_facts(section, name, about):
+    yield Fact(Kind.SETTING, f"[{section}]", name)
+    for value in stated_defaults(about):
+        yield Fact(Kind.DEFAULT, f"[{section}]", f"{name}={value}")
 
 
 def metrics(code):
