@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
