@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The request is found by its operator and its description. `apply` has the last word: see
-//! `state/apply/operators.rs`.
+//! `state-machine/apply/operators.rs`.
 
 use std::sync::Arc;
 
