@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn drop_kills_the_process() {
         let folder = tempfile::tempdir().unwrap();
-        let mut process = shell("sleep 1000", folder.path());
+        let mut process = shell("exec sleep 1000", folder.path());
         process.start().unwrap();
         let proc = PathBuf::from(format!("/proc/{}", process.child().unwrap().id()));
         process.signal("STOP").unwrap();
