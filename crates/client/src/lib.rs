@@ -97,3 +97,6 @@ impl Connection {
         SecurityTokenServiceClient::new(self.0.clone())
     }
 }
+
+#[cfg(test)]
+mod tests;

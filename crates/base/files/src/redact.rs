@@ -132,3 +132,6 @@ fn prefix_length(text: &str, belongs: impl Fn(char) -> bool) -> usize {
     let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
     text[..end].trim_end_matches(['\\', '\n']).len()
 }
+
+#[cfg(test)]
+mod tests;

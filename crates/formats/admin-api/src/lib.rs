@@ -14,3 +14,6 @@ pub const READER_URI: &str = "urn:keystead:reader";
 pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.admin.v1.rs"));
 }
+
+#[cfg(test)]
+mod tests;

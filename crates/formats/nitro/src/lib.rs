@@ -130,3 +130,6 @@ fn pcr_conditions(document: &UnverifiedDocument<'_>) -> Vec<(String, String)> {
         .map(|(name, value)| (format!("kms:RecipientAttestation:{name}"), lower_hex(value)))
         .collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -34,3 +34,6 @@ pub fn is_key_id(text: &str) -> bool {
     // The id is a segment of the URI path, where `.` and `..` have a special meaning.
     (1..=128).contains(&text.len()) && text.bytes().all(allowed) && !matches!(text, "." | "..")
 }
+
+#[cfg(test)]
+mod tests;

@@ -154,3 +154,6 @@ async fn differences(target: &Target, key: &SourceKey, id: &str) -> Vec<String> 
     notes.extend(elsewhere.map(|name| format!("the copy lacks {name}")));
     notes
 }
+
+#[cfg(test)]
+mod tests;

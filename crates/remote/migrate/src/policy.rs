@@ -73,3 +73,6 @@ fn replace_account(policy: &str, old: &str, new: &str) -> String {
     };
     ['"', ':'].into_iter().fold(policy.to_owned(), replace)
 }
+
+#[cfg(test)]
+mod tests;

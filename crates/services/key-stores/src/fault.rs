@@ -162,3 +162,6 @@ impl Fault {
         tracing::warn!(store, error = %self, detail, "a call to a custom key store failed");
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -269,3 +269,6 @@ fn too_many() -> Fault {
         "An object has at most {MAX_ATTRIBUTES} attributes, with {kib} KiB in all."
     ))
 }
+
+#[cfg(test)]
+mod tests;

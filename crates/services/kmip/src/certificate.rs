@@ -85,3 +85,6 @@ pub fn parse_fingerprint(text: &str) -> Result<[u8; 32], &'static str> {
     let bytes = hex::decode(digits.trim()).ok().and_then(|bytes| bytes.try_into().ok());
     bytes.ok_or("A fingerprint is the SHA-256 of the certificate, in 64 hexadecimal digits.")
 }
+
+#[cfg(test)]
+mod tests;

@@ -94,3 +94,6 @@ impl Fields {
 pub(crate) fn wrong_type(tag: u32) -> Fault {
     Fault::new(Reason::InvalidMessage, format!("{} has the wrong type.", tags::describe(tag)))
 }
+
+#[cfg(test)]
+mod tests;

@@ -223,3 +223,6 @@ impl Frame {
         Some(Value::Bytes(bytes))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,4 +2,5 @@
 #![allow(clippy::disallowed_methods, reason = "tests need no supervisor")]
 
 mod member_state;
+mod refusals;
 mod socket;

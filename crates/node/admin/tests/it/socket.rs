@@ -23,7 +23,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tonic::Code;
 
-fn temp_socket_path() -> (TempDir, PathBuf) {
+pub fn temp_socket_path() -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(AdminSocket::FILE_NAME);
     (folder, path)
@@ -40,13 +40,13 @@ pub async fn region_with_trail(name: &str, plain_file: Option<&Path>) -> Arc<Ser
     ServedRegion::new(setup.open_or_initialise().await.unwrap(), audit, Default::default())
 }
 
-fn open_trail(plain_file: Option<&Path>) -> AuditTrail {
+pub fn open_trail(plain_file: Option<&Path>) -> AuditTrail {
     let options = TrailOptions::new("eu-west-1".parse().unwrap(), keystead_region::clock::now);
     AuditTrail::open(TrailOptions { plain_file: plain_file.map(Path::to_owned), ..options })
         .unwrap()
 }
 
-async fn serve(path: &Path, regions: Vec<Arc<ServedRegion>>, audit: AuditTrail) {
+pub async fn serve(path: &Path, regions: Vec<Arc<ServedRegion>>, audit: AuditTrail) {
     let socket = AdminSocket::bind(path).await.unwrap();
     let served = Arc::new(Readiness::new(regions));
     tokio::spawn(socket.serve(served, Arc::new(audit), Box::pin(pending())));

@@ -69,3 +69,6 @@ fn parse_error_code(name: &str) -> Result<ErrorCode> {
     let found = ErrorCode::ALL.iter().copied().find(|code| code.as_str() == name);
     found.with_context(|| format!("{name:?} is no error of KMS, such as ThrottlingException"))
 }
+
+#[cfg(test)]
+mod tests;

@@ -142,3 +142,6 @@ impl Key {
         Ok(materials)
     }
 }
+
+#[cfg(test)]
+mod tests;

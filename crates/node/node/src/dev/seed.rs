@@ -165,3 +165,6 @@ fn parse_private_key(pem: &str) -> Option<KeyMaterial> {
     let mut specs = KeySpec::ALL.iter().filter(|spec| spec::lookup(**spec).has_public_key);
     specs.find_map(|spec| KeyMaterial::from_fixture(*spec, der.secret_der()).ok())
 }
+
+#[cfg(test)]
+mod tests;

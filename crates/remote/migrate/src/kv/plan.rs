@@ -78,3 +78,6 @@ fn notes(metadata: &PathMetadata) -> Vec<String> {
     let lists = lists.iter().filter(|(_, items)| !items.is_empty());
     lists.map(|(label, items)| format!("{label} {}", items.join(", "))).collect()
 }
+
+#[cfg(test)]
+mod tests;

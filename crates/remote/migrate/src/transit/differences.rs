@@ -109,3 +109,6 @@ pub(super) fn of_addition(key: &SourceKey, here: &Value) -> Vec<String> {
     }
     notes
 }
+
+#[cfg(test)]
+mod tests;

@@ -272,3 +272,6 @@ fn compare(key: &SourceKey, here: &Value) -> Decision {
     notes.extend(here["key_state"].as_str().map(|state| format!("the key here is {state}")));
     (if here["soft_deleted"] == true { Action::Refused } else { action }, notes)
 }
+
+#[cfg(test)]
+mod tests;
