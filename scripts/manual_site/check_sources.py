@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from .moved import TABLE, moved, pointer_pages
+from .named_files import missing_files
 from .sources import Link, anchors, links, project_files, text_of
 
 # Messages, alerts and comments name a page by its path in the repository. In a string, the
@@ -14,7 +15,7 @@ NAMED_PAGE = re.compile(r"(?:(?<![\w/-])|(?<=\\n))(?:\.\./)*(docs/[\w/-]+\.md)(?
 
 
 def mistakes(root: Path) -> list[str]:
-    return [*broken_links(root), *unlisted_pages(root)]
+    return [*broken_links(root), *missing_files(root), *unlisted_pages(root)]
 
 
 def references(root: Path, file: Path) -> list[Link]:
