@@ -25,6 +25,8 @@ pub enum Work {
     Check,
     /// It counts as an operation of IAM.
     Change,
+    /// A change of one stored key, which counts as an operation on keys.
+    StoredKeyChange,
 }
 
 /// The properties of a [`JsonOperation`], for code that selects the operation at run time.
@@ -47,7 +49,7 @@ impl Declaration {
     }
 
     pub fn is_change(self) -> bool {
-        self.work == Work::Change
+        matches!(self.work, Work::Change | Work::StoredKeyChange)
     }
 }
 
@@ -58,14 +60,11 @@ pub trait JsonOperation: Serialize + DeserializeOwned {
     type Output: Serialize + DeserializeOwned;
 }
 
-/// Declares operations of a service as `Input -> Output: Work;`, and a constant that lists them.
-/// An operation has the name of its input.
+/// Declares operations of a service as `Input -> Output: Work;`. An operation has the name of its
+/// input. The form with `const` also defines a list of them.
 #[macro_export]
 macro_rules! json_operations {
-    (
-        $(#[$attribute:meta])* $visibility:vis const $list:ident of $service:ident;
-        $($input:ident -> $output:ty: $work:ident;)*
-    ) => {
+    (of $service:ident; $($input:ident -> $output:ty: $work:ident;)*) => {
         $(impl $crate::JsonOperation for $input {
             const DECLARATION: $crate::json_operation::Declaration =
                 $crate::json_operation::Declaration {
@@ -75,6 +74,12 @@ macro_rules! json_operations {
                 };
             type Output = $output;
         })*
+    };
+    (
+        $(#[$attribute:meta])* $visibility:vis const $list:ident of $service:ident;
+        $($input:ident -> $output:ty: $work:ident;)*
+    ) => {
+        $crate::json_operations! { of $service; $($input -> $output: $work;)* }
 
         $(#[$attribute])*
         $visibility const $list: &[$crate::json_operation::Declaration] =

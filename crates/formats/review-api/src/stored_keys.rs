@@ -62,14 +62,14 @@ messages! {
 }
 
 json_operations! {
-    pub const CHANGES of CHANGE_SERVICE;
+    of CHANGE_SERVICE;
     EnrolKmipCertificate -> Value: Change;
     RemoveKmipCertificate -> Value: Change;
     CreateKvMount -> Value: Change;
     CheckKvMount -> Value: Check;
-    DestroyStoredKey -> Value: Change;
-    RestoreStoredKey -> Value: Change;
-    ImportStoredKey -> Value: Change;
+    DestroyStoredKey -> Value: StoredKeyChange;
+    RestoreStoredKey -> Value: StoredKeyChange;
+    ImportStoredKey -> Value: StoredKeyChange;
 }
 
 /// Defines the inputs of changes. All their members are texts.

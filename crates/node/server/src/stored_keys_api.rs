@@ -18,7 +18,7 @@ use keystead_kmip::import::{self, Imported};
 use keystead_kmip_wire::ttlv::Item;
 use keystead_net::pinned_certificates;
 use keystead_policy::{Action, action};
-use keystead_review_api::stored_keys::{self as api};
+use keystead_review_api::stored_keys as api;
 use keystead_state_machine::proto::{self, ChangeStoredKeys, StoredKeyUpdate};
 use keystead_state_machine::{Role, View};
 use keystead_stored_keys::{Scope, Step, action, update_of};
@@ -62,8 +62,9 @@ impl StoredKeysApi<'_> {
     }
 
     async fn decode<C: JsonOperation>(&self, body: &[u8]) -> Result<C, Fault> {
+        let signing_name = C::DECLARATION.service.signing_name;
         if self.context.wire == Wire::Cbor
-            && !pipeline::is_authentic(&self.served.server, self.context, "kms").await
+            && !pipeline::is_authentic(&self.served.server, self.context, signing_name).await
         {
             // The pipeline names the cause and records it. If that has passed, the client retries.
             let refused = self.change::<C>(&|_, _, _| Err(messages::internal())).await;

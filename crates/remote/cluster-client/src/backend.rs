@@ -10,8 +10,8 @@ use keystead_audit_api::client::Transport;
 use keystead_audit_api::{Request, search_target};
 use keystead_aws_client::{Client, error_code};
 use keystead_crypto::digest::sha256;
+use keystead_review_api as api;
 use keystead_review_api::credentials::{CredentialPage, ListCredentials};
-use keystead_review_api::{self as api};
 use keystead_types::JsonOperation;
 use keystead_types::lower_hex;
 use parking_lot::Mutex;
@@ -145,7 +145,8 @@ impl Backend {
         let name = ListCredentials::NAME;
         if let Some(account) = &self.account {
             let target = ListCredentials::DECLARATION.target();
-            let output = account.call("kms", &target, &serde_json::to_value(input)?, None).await;
+            let service = ListCredentials::DECLARATION.service.signing_name;
+            let output = account.call(service, &target, &serde_json::to_value(input)?, None).await;
             return Ok(serde_json::from_value(output.map_err(explain_old_node)?)?);
         }
         let (mut admin, operator) = self.admin().await?;
@@ -189,7 +190,12 @@ impl Transport for AccountTrail<'_> {
         if let Some(account) = &self.0.account {
             let target = search_target();
             return account
-                .call("cloudtrail", &target, &serde_json::to_value(request)?, None)
+                .call(
+                    keystead_audit_api::SERVICE.signing_name,
+                    &target,
+                    &serde_json::to_value(request)?,
+                    None,
+                )
                 .await;
         }
         let mut request = request.clone();

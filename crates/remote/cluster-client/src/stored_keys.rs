@@ -10,7 +10,8 @@ use crate::kms::Kms;
 
 pub async fn change<C: JsonOperation<Output = Value>>(client: &Client, input: &C) -> Result<Value> {
     let target = C::DECLARATION.target();
-    match client.call_service("kms", &target, &serde_json::to_value(input)?).await {
+    let service = C::DECLARATION.service.signing_name;
+    match client.call_service(service, &target, &serde_json::to_value(input)?).await {
         Err(error) if error_code(&error) == Some("UnknownOperationException") => {
             Err(error.context("this needs a node of a later release of Keystead"))
         }

@@ -90,7 +90,8 @@ impl Cluster {
             json!(RevokeCredentials { id, with_sessions: true, ..RevokeCredentials::default() });
         let client = self.client(region, credentials);
         let target = RevokeCredentials::DECLARATION.target();
-        match patiently(|| client.call_service("kms", &target, &input)).await {
+        let service = RevokeCredentials::DECLARATION.service.signing_name;
+        match patiently(|| client.call_service(service, &target, &input)).await {
             Err(error) if Self::is_too_old(&error) => Err(error.context(
                 "until all nodes run 0.6.0, only `keystead account revoke-sessions --role` ends a session",
             )),

@@ -68,6 +68,7 @@ impl<'a> JsonRequest<'a> {
             region: self.region,
             audit: self.audit,
             context: self.context,
+            signing_name: operation.service.signing_name,
             source: operation.service.event_source,
             name: operation.name,
             quota: quota_for(operation.work),
@@ -90,6 +91,7 @@ fn quota_for(work: Work) -> Class {
     match work {
         Work::Read | Work::LongRead => Class::Lists,
         Work::Check | Work::Change => Class::Iam,
+        Work::StoredKeyChange => Class::Keys,
     }
 }
 

@@ -30,6 +30,8 @@ pub struct PlannedRequest<'a> {
     pub region: &'a RegionServer,
     pub audit: &'a AuditTrail,
     pub context: &'a RequestContext,
+    /// The service for which the request must be signed.
+    pub signing_name: &'static str,
     /// The `eventSource` and the `eventName` of the audit record.
     pub source: &'static str,
     pub name: &'static str,
@@ -91,7 +93,8 @@ impl<T: Send, F: ServiceError> RequestHandler for Handler<'_, T, F> {
     type Fault = F;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, F> {
-        Ok(Some(authenticate(self.request.context, self.request.region, view, "kms")?))
+        let PlannedRequest { context, region, signing_name, .. } = self.request;
+        Ok(Some(authenticate(context, region, view, signing_name)?))
     }
 
     async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<T, Failure<F>> {

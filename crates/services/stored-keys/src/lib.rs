@@ -1,4 +1,4 @@
-//! Stored keys: data keys that clients keep here, each encrypted under a KMS key. See ADR 14.
+//! Stored keys: data keys that clients keep here, each encrypted under a KMS key. See design decision 14.
 //!
 //! KMIP and the routes of KV 2 reach them only through a [`Scope`]. It encrypts and decrypts with
 //! `Kms::invoke`, and authorises all other requests on the KMS key, too.

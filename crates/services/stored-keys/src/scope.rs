@@ -17,6 +17,7 @@ use keystead_kms::Kms;
 use keystead_policy::Action;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
+use keystead_review_api::stored_keys::CHANGE_SERVICE;
 use keystead_state_machine::proto::{ChangeStoredKeys, StoredKeyRecord, StoredKeyUpdate};
 use keystead_state_machine::{Key, View};
 use keystead_telemetry::RequestTrace;
@@ -25,7 +26,7 @@ use keystead_types::{AccountId, KeyArn, KeyId, KeyState, UnixMillis};
 use crate::action;
 
 /// The source of the audit records that are of no operation of KMS.
-pub const EVENT_SOURCE: &str = "stored-keys.keystead";
+pub const EVENT_SOURCE: &str = CHANGE_SERVICE.event_source;
 /// The encryption context of a stored key has its id under this name, and nothing else.
 pub const CONTEXT_KEY: &str = keystead_policy::condition_keys::STORED_KEY_CONTEXT;
 /// The average size of a stored key that the quota allows.
@@ -223,7 +224,16 @@ impl<'a> Scope<'a> {
     ) -> PlannedRequest<'r> {
         let Services { region, audit, .. } = self.services;
         let quota = if is_read_only { Class::Describe } else { Class::Keys };
-        PlannedRequest { region, audit, context, source: EVENT_SOURCE, name, quota, is_read_only }
+        PlannedRequest {
+            region,
+            audit,
+            context,
+            signing_name: CHANGE_SERVICE.signing_name,
+            source: EVENT_SOURCE,
+            name,
+            quota,
+            is_read_only,
+        }
     }
 
     fn authorise(

@@ -19,9 +19,16 @@ pub(crate) async fn run(
     name: &'static str,
     plan: &(dyn Fn(&Caller, &View, &mut Event) -> Result<Planned, Error> + Sync),
 ) -> Result<Output, Fault> {
-    let (source, quota) = (EVENT_SOURCE, Class::Iam);
-    let request =
-        PlannedRequest { region, audit, context, source, name, quota, is_read_only: false };
+    let request = PlannedRequest {
+        region,
+        audit,
+        context,
+        signing_name: "kms",
+        source: EVENT_SOURCE,
+        name,
+        quota: Class::Iam,
+        is_read_only: false,
+    };
     Ok(request.run(&|caller, view, event| plan(caller, view, event)).await?)
 }
 

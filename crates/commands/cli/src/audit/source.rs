@@ -141,7 +141,8 @@ impl Transport for Source {
             }
             Self::Account(client) => {
                 let (target, input) = (search_target(), serde_json::to_value(request)?);
-                call_patiently(client, "cloudtrail", &target, &input).await
+                call_patiently(client, keystead_audit_api::SERVICE.signing_name, &target, &input)
+                    .await
             }
             Self::Files(files) => files.answer(request),
         }

@@ -8,7 +8,7 @@ use keystead_auth::json_service::{self, Fault};
 use keystead_crypto::digest::sha256;
 use keystead_net::certificate_facts::CertificateFacts;
 use keystead_net::client_certificate::{CertIdentity, parse_identity};
-use keystead_review_api::credentials::{self as api};
+use keystead_review_api::credentials as api;
 use keystead_types::json_operation::Declaration;
 use keystead_types::{
     AccountId, CredentialId, CredentialKind, Issuer, JsonOperation, PersonChoice, UserName,

@@ -14,7 +14,7 @@ use keystead_auth::pipeline;
 use keystead_auth::planned_request::Plan;
 use keystead_auth::resource::Resource;
 use keystead_policy::action;
-use keystead_review_api::credentials::{self as api};
+use keystead_review_api::credentials as api;
 use keystead_state_machine::proto::command::Operation;
 use keystead_types::json_operation::{Declaration, Work};
 use tokio::task::block_in_place;
@@ -35,7 +35,9 @@ impl ServedRegion {
         body: &[u8],
     ) -> Result<Bytes, Fault> {
         let region = &*self.server;
-        if context.wire == Wire::Cbor && !pipeline::is_authentic(region, context, "kms").await {
+        if context.wire == Wire::Cbor
+            && !pipeline::is_authentic(region, context, api::SERVICE.signing_name).await
+        {
             return Err(self.refuse_undecoded(context, operation).await.into());
         }
         let json = json_service::json_of(context, body, MAX_BODY_KIB);
@@ -91,7 +93,7 @@ impl ServedRegion {
         request: &Request,
     ) -> Result<Evidence, Error> {
         let view = self.server.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let caller = authenticate(context, &self.server, &view, "kms")?;
+        let caller = authenticate(context, &self.server, &view, api::SERVICE.signing_name)?;
         let account = caller.principal.account();
         let _admitted = self.server.throttle.admit(account)?;
         let inputs = ConditionInputs {

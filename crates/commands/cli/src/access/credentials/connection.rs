@@ -81,7 +81,9 @@ impl Connection {
             }
             Source::Account(client) => {
                 let target = O::DECLARATION.target();
-                match call_patiently(client, "kms", &target, &serde_json::to_value(input)?).await {
+                let service = O::DECLARATION.service.signing_name;
+                match call_patiently(client, service, &target, &serde_json::to_value(input)?).await
+                {
                     Err(error) if error_code(&error).is_some_and(is_unknown_to_node) => {
                         Err(error.context("this needs a node of a later release of Keystead"))
                     }
