@@ -1,4 +1,4 @@
-//! The archive: the committed log in places outside the site, with bases to apply it to. ADR 10 has
+//! The archive: the committed log in places outside the site, with bases to apply it to. Design decision 10 has
 //! the format.
 //!
 //! ```text
@@ -35,7 +35,7 @@ mod tests;
 pub use conflict::{ConflictKind, HistoryConflict};
 pub use folder::ArchiveFolder;
 pub use names::{ArchiveId, SegmentName};
-pub use node::{follow_strict_setting, spawn_archive, write_forever};
+pub use node::{answer_roll_calls, follow_strict_setting, spawn_archive, write_forever};
 pub use reader::{ArchiveReader, ArchiveTestError};
 pub use reading::{ReadOptions, Restored, drop_superseded};
 pub use replayed::{Finding, Replayed, Stop};

@@ -21,5 +21,6 @@ mod tests;
 mod witness;
 mod writer;
 
+pub use roll_calls::answer_roll_calls;
 pub use service::{spawn_archive, write_forever};
 pub use strict::follow_strict_setting;

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use keystead_backups::archive::{ArchivePlace, Retention, SegmentName, write_forever};
+use keystead_backups::archive::{
+    ArchivePlace, Retention, SegmentName, answer_roll_calls, write_forever,
+};
 use keystead_lifecycle::backup;
 use keystead_object_store::driver::{Contents, Download, ListRequest, Page, ReadRequest};
 use keystead_object_store::testkit::{MemoryStore, Refusal};
@@ -86,7 +88,7 @@ impl Bucket {
         refusing.storage(NAME)
     }
 
-    /// Runs the witness and the writer of a node that has just started.
+    /// Lets a node that has just started ask the witness, write the archive and answer roll calls.
     pub(super) fn start_archiving(&self, host: &Host) {
         let Some(running) = host.running_node().filter(|_| self.has_archive) else { return };
         let client = NodeClient {
@@ -99,7 +101,9 @@ impl Bucket {
         self.places.borrow_mut().insert(host.id, Arc::clone(&place));
         let keyring = Arc::clone(&self.cluster.keyring);
         tokio::spawn(async move {
-            running.unless_crashed(write_forever(&running.node, &keyring, &place)).await
+            let writer = write_forever(&running.node, &keyring, &place);
+            let answers = answer_roll_calls(&running.node, &keyring, &place);
+            running.unless_crashed(futures::future::join(writer, answers)).await
         });
     }
 

@@ -178,13 +178,16 @@ pub(super) struct SimulatedMachine<'a> {
 }
 
 impl SimulatedMachine<'_> {
-    /// Runs `keystead recover --yes`, with `--choose` if a history is named.
-    pub(super) async fn recover(&mut self, surveyed: Surveyed, chosen: Option<&str>) -> Result<()> {
+    /// Runs `keystead recover --yes` with further options.
+    pub(super) async fn recover(
+        &mut self,
+        surveyed: Surveyed,
+        options: recover::Options<'_>,
+    ) -> Result<()> {
         let options = recover::Options {
-            chosen,
             is_confirmed: true,
             is_running: self.host.running_node().is_some(),
-            ..recover::Options::default()
+            ..options
         };
         Box::pin(recover::run(surveyed, options, self, &Unattended, &Unattended)).await
     }

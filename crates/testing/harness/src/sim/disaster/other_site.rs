@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use futures::future::join_all;
+use keystead_recovery::procedures::recover;
 use tokio::time::{Instant, sleep};
 
 use super::command::{Reach, SimulatedMachine};
@@ -29,7 +30,13 @@ pub(super) async fn run_copy(site: &Site, rng: &mut Rng) -> Result<()> {
         let (surveyed, _) = command::survey(site, first, Reach::Bucket).await?;
         let proposed = surveyed.survey.propose(|_| true).context("the bucket has no state")?;
         let chosen = surveyed.survey.name_of(proposed);
-        SimulatedMachine { site, host: first, rng }.recover(surveyed, Some(&chosen)).await?;
+        // Without `--replace-original`, the original answers the roll call, and the copy leaves it alone.
+        let options = recover::Options {
+            chosen: Some(&chosen),
+            replaces_original: rng.bool(),
+            ..Default::default()
+        };
+        SimulatedMachine { site, host: first, rng }.recover(surveyed, options).await?;
         site.connect_spare_hosts_to_bucket_only();
         site.start(first.id).await;
     } else {

@@ -13,6 +13,7 @@ use futures::future::join_all;
 use keystead_lifecycle::recovery::RecoverySource;
 use keystead_raft::MembershipStatus;
 use keystead_recovery::procedures::Surveyed;
+use keystead_recovery::procedures::recover;
 use keystead_recovery::{Action, Obstacle, Plan, Problem, SourceKind, Survey};
 use keystead_state_machine::proto::command::Operation;
 use keystead_types::Incarnation;
@@ -186,7 +187,8 @@ impl<'a> Recovery<'a> {
             site.judge.note_disaster();
         }
         let mut machine = SimulatedMachine { site, host, rng: &mut self.rng };
-        machine.recover(surveyed, chosen.as_deref()).await?;
+        let options = recover::Options { chosen: chosen.as_deref(), ..Default::default() };
+        machine.recover(surveyed, options).await?;
         match plan.action {
             Action::Nothing => self.turn_to(members_behind).await,
             Action::Keep => {
