@@ -9,7 +9,7 @@ use keystead_net::bearer_secrets::parse_secure_url;
 use keystead_object_store::{Location, S3Location};
 
 use crate::read::{SettingsReader, parse_duration, parse_size};
-use crate::settings::{self};
+use crate::settings;
 
 const MIN_MAX_BYTES: u64 = 1 << 20;
 

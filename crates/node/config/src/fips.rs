@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use keystead_crypto::fips;
 
 use super::read::{SettingsReader, env_var, misspelt_env_vars};
-use super::settings::{self};
+use super::settings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FipsSettings {

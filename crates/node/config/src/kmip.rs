@@ -8,7 +8,7 @@ use keystead_types::AccountId;
 
 use crate::listen;
 use crate::read::SettingsReader;
-use crate::settings::{self};
+use crate::settings;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KmipConfig {

@@ -6,7 +6,7 @@ use keystead_net::bearer_secrets::parse_secure_url;
 use keystead_telemetry::OtlpSettings;
 
 use super::read::{SettingsReader, parse_duration};
-use super::settings::{self};
+use super::settings;
 
 pub fn read_otlp(read: &SettingsReader) -> Result<OtlpSettings> {
     let (ca_file, headers_file) =

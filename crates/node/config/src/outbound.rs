@@ -7,7 +7,7 @@ use http::Uri;
 use keystead_net::outbound::OutboundProxy;
 
 use super::read::{SettingsReader, env_var};
-use super::settings::{self};
+use super::settings;
 
 /// Reads the proxy from the environment variables, for commands that have no configuration file.
 pub fn outbound_proxy_from_env() -> Result<Option<OutboundProxy>> {

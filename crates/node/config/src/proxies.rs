@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use keystead_net::proxies::ProxyOptions;
 
 use super::read::SettingsReader;
-use super::settings::{self};
+use super::settings;
 
 /// Reads the trusted proxies. By default there are none.
 pub fn read_proxies(read: &SettingsReader) -> Result<ProxyOptions> {

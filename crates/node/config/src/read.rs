@@ -117,9 +117,10 @@ impl SettingsReader {
         self.number(setting)?.with_context(|| format!("{setting} is missing"))
     }
 
-    /// Returns the list that is set, from an array or from comma-separated values.
+    /// Returns the list that is set, as an array or comma-separated, or else the declared default.
     pub fn string_list(&self, setting: Setting) -> Result<Vec<String>> {
-        match self.get(setting, &[Type::List, Type::SecretFiles]) {
+        let default = setting.default_value().map(Value::from);
+        match self.get(setting, &[Type::List, Type::SecretFiles]).or(default.as_ref()) {
             None => Ok(Vec::new()),
             Some(value) => parse_string_list(value, &setting.to_string()),
         }

@@ -8,7 +8,7 @@ use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
 use keystead_net::bearer_secrets::parse_secure_url;
 
 use super::read::SettingsReader;
-use super::settings::{self};
+use super::settings;
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
 pub fn read_seals(read: &SettingsReader) -> Result<AutomaticSeals> {

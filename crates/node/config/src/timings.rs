@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use keystead_raft::Timings;
 
 use crate::read::SettingsReader;
-use crate::settings::{self};
+use crate::settings;
 
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 /// A leader takes a member for dead after three seconds without an answer.

@@ -4,12 +4,13 @@ use anyhow::{Context, Result, anyhow, ensure};
 use keystead_transit::{EarlierBehaviour, Mounts};
 
 use crate::read::SettingsReader;
-use crate::settings::{self};
+use crate::settings;
 
 pub(crate) fn read(read: &SettingsReader) -> Result<Option<Mounts>> {
     let account = read.parse_with(settings::TRANSIT_ACCOUNT, |id| Ok(id.parse()?))?;
     let names = read.string_list(settings::TRANSIT_MOUNTS)?;
-    ensure!(account.is_some() || names.is_empty(), "transit.mounts needs transit.account");
+    let has_mounts = read.is_set(settings::TRANSIT_MOUNTS) && !names.is_empty();
+    ensure!(account.is_some() || !has_mounts, "transit.mounts needs transit.account");
     let lifetime = read.duration(settings::TRANSIT_MAX_TOKEN_LIFETIME)?;
     let earlier = EarlierBehaviour {
         narrow_permissions: read.flag(settings::TRANSIT_NARROW_PERMISSIONS)?,

@@ -192,9 +192,9 @@ declare! {
             "PEM file with the CA of the collector's certificate");
         OTLP_HEADERS_FILE = ("otlp", "headers_file", SecretFile, Unset, ComparedByPresence,
             "file with headers for the collector, one `Name: value` on each line");
-        OTLP_INTERVAL = ("otlp", "interval", Duration, Described("30s"), Local,
+        OTLP_INTERVAL = ("otlp", "interval", Duration, Described("OTEL_METRIC_EXPORT_INTERVAL, or 30s"), Local,
             "interval between exports of metrics, 1s to 1h");
-        OTLP_TRACE_ONE_IN = ("otlp", "trace_one_in", Number, Described("100"), Local,
+        OTLP_TRACE_ONE_IN = ("otlp", "trace_one_in", Number, Described("OTEL_TRACES_SAMPLER, or 100"), Local,
             "trace one in so many requests that have no traceparent, none for 0");
 
         ATTESTATION_CA_FILE = ("attestation", "ca_file", Path, Described("none"), ComparedByPresence,
@@ -212,8 +212,8 @@ declare! {
             "how long records are kept");
         AUDIT_KEEP_CHANGES_FOR = ("audit", "keep_changes_for", Duration, Value("3650d"), Adopted,
             "how long records of changes are kept");
-        AUDIT_SYNC_BEFORE_REPLY = ("audit", "sync_before_reply", Flag, Described("within 100 ms"), Adopted,
-            "put each record on disk before its reply");
+        AUDIT_SYNC_BEFORE_REPLY = ("audit", "sync_before_reply", Flag, Value("false"), Adopted,
+            "put each record on disk before its reply, instead of within 100 ms");
         AUDIT_PATH = ("audit", "path", Path, Described("none"), Local,
             "plain file with this node's records, for log shippers");
         AUDIT_ROTATE_AT = ("audit", "rotate_at", Size, Described("never"), Local,
