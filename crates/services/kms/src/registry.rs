@@ -112,3 +112,17 @@ pub(super) fn visit_all_operations(visitor: &mut impl OperationVisitor) {
     visitor.visit::<verify::Verify>();
     visitor.visit::<verify_mac::VerifyMac>();
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_operation_of_the_protos_has_a_handler() {
+        let registry = Registry::default();
+        for operation in keystead_api::kms_operations() {
+            let name = operation.name;
+            assert!(registry.find(name).is_ok(), "add {name} to `visit_all_operations`");
+        }
+    }
+}
