@@ -1,7 +1,7 @@
 //! Keeps the names of excluded operators and their revoked certificates in the data directory. A
 //! sealed node cannot read its state, and must refuse them all the same.
 
-use std::io::{self};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 

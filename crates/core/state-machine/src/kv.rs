@@ -1,4 +1,4 @@
-//! Reads stored keys as the versions of a path in a KV mount. See ADR 14.
+//! Reads stored keys as the versions of a path in a KV mount. See design decision 14.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Which history a state continues, and which histories its operators have decided against.
 //!
 //! Log indexes cannot show that: after a rollback or a restore, two histories use the same ones. So the
-//! state lists the tenures of its leaders, each with a random id. ADR 13 has the reasons.
+//! state lists the tenures of its leaders, each with a random id. Design decision 13 has the reasons.
 
 use std::sync::Arc;
 

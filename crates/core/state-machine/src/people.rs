@@ -1,4 +1,4 @@
-//! The people who have signed in, with their indexes. No access depends on this list. See ADR 21.
+//! The people who have signed in, with their indexes. No access depends on this list. See design decision 21.
 
 use std::ops::Bound;
 use std::sync::Arc;

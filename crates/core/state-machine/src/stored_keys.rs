@@ -1,4 +1,4 @@
-//! The stored keys: data keys that clients keep here, each encrypted under a KMS key. See ADR 14.
+//! The stored keys: data keys that clients keep here, each encrypted under a KMS key. See design decision 14.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

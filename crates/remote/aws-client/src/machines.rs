@@ -4,7 +4,7 @@
 //! of the other files.
 
 use std::fs;
-use std::io::{self};
+use std::io;
 use std::path::Path;
 
 use anyhow::{Context, Result};

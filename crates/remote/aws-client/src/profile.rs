@@ -1,7 +1,7 @@
 //! Writes a profile to the AWS shared credentials file, and leaves the rest of the text
 //! unchanged. The file is written as UTF-8 without a byte order mark, which AWS tools need.
 
-use std::fs::{self};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};

@@ -205,7 +205,7 @@ mod tests {
         assert!(undecided.is_empty(), "add the way back from {undecided:?} to DECISIONS");
     }
 
-    /// A test of the crate `admin` compares that list with the protos.
+    /// A test of the crate `admin` compares its `calls.rs` with the protos.
     #[test]
     fn every_call_of_the_admin_api_that_changes_something_has_a_decision() {
         let table = std::fs::read_to_string("../../node/admin/src/calls.rs").unwrap();

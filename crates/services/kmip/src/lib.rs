@@ -1,4 +1,4 @@
-//! Serves KMIP 1.0 to 1.4, with stored keys as its managed objects. See ADR 14.
+//! Serves KMIP 1.0 to 1.4, with stored keys as its managed objects. See design decision 14.
 //!
 //! [`answer`] takes the bytes of one request message, and returns those of the response. The caller has
 //! the connection, and knows the client.

@@ -1,4 +1,4 @@
-//! Serves the transit API of Vault and OpenBao by calling the operations of KMS. See ADR 12.
+//! Serves the transit API of Vault and OpenBao by calling the operations of KMS. See design decision 12.
 #![forbid(unsafe_code)]
 
 mod batch;

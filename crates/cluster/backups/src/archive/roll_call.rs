@@ -1,7 +1,7 @@
 //! Finds out whether a cluster still writes to its archive, before a restore replaces that cluster.
 //!
 //! An idle cluster writes only once a minute. So the restore puts a file with random contents into the
-//! archive's folder, and each node that sees the file answers with segments. ADR 13 has the reasons.
+//! archive's folder, and each node that sees the file answers with segments. Design decision 13 has the reasons.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,4 +1,4 @@
-//! The file format of a segment, as ADR 10 specifies it.
+//! The file format of a segment, as design decision 10 specifies it.
 
 use std::io;
 use std::ops::RangeInclusive;

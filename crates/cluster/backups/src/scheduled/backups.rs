@@ -1,6 +1,6 @@
 //! Writes the scheduled backups, and tests each by a restore.
 
-use std::fs::{self};
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

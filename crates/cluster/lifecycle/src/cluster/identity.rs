@@ -1,6 +1,6 @@
 //! This node's certificate and key, in the subdirectory `peer` of its data directory.
 
-use std::fs::{self};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A renewal keeps the key and the names. It always commits a command, so it needs a majority and
-//! has an audit record. ADR 17 has the reasons.
+//! has an audit record. Design decision 17 has the reasons.
 
 mod error;
 mod node_issuers;

@@ -1,4 +1,4 @@
-//! Every action that Keystead knows, declared once. See ADR 0020.
+//! Every action that Keystead knows, declared once. See design decision 20.
 //!
 //! Whatever authorises a request takes an [`Action`], and only a declaration gives one. The parser
 //! of policies does not use this module: it runs in `apply`, and accepts any well-formed name.

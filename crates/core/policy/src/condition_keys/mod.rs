@@ -1,4 +1,4 @@
-//! Every condition key that Keystead knows, declared once. See ADR 0020.
+//! Every condition key that Keystead knows, declared once. See design decision 20.
 
 mod declaration;
 mod table;

@@ -1,4 +1,4 @@
-//! Members heal where an operator would have nothing to decide. ADR 19 has the reasons.
+//! Members heal where an operator would have nothing to decide. Design decision 19 has the reasons.
 
 mod confirmation;
 mod damaged_member;

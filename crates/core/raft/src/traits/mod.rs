@@ -1,6 +1,6 @@
 //! The traits through which this crate reaches time, randomness, peers and the disk.
 //!
-//! The rest of the crate uses only these traits, so that a simulation can replace them.
+//! A running node uses only these traits for them, so that a simulation can replace them.
 
 mod clock;
 mod diverged_state;

@@ -1,4 +1,4 @@
-//! The commands that renew the certificates of nodes and operators. ADR 17 has the reasons.
+//! The commands that renew the certificates of nodes and operators. Design decision 17 has the reasons.
 
 use super::{OpResult, done};
 use crate::proto::change_renewal::Change;

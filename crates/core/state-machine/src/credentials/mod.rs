@@ -1,4 +1,4 @@
-//! One model for all credentials: where each comes from, and which are revoked. See ADR 21.
+//! One model for all credentials: where each comes from, and which are revoked. See design decision 21.
 //!
 //! Access keys, tokens and enrolments keep their own records. `credential_registry` adds their
 //! origins, the certificates that were used, and the revocations.

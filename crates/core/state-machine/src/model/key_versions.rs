@@ -1,4 +1,4 @@
-//! The numbered versions of a key, which only the transit API shows. See ADR 12.
+//! The numbered versions of a key, which only the transit API shows. See design decision 12.
 
 use keystead_types::{KeySpec, KeyUsage, Origin};
 

@@ -1,8 +1,8 @@
 //! The handlers for accounts, services and declared state.
 
 use futures::StreamExt;
+use keystead_admin_api::proto;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
-use keystead_admin_api::proto::{self};
 use keystead_iam::declared::PlanRun;
 use tonic::{Request, Response, Status};
 

@@ -1,6 +1,6 @@
 //! The handlers for other Regions.
 
-use keystead_admin_api::proto::{self};
+use keystead_admin_api::proto;
 use tonic::{Request, Response, Status};
 
 use crate::approval::Guard;

@@ -1,6 +1,6 @@
 //! The handlers for reviews of access, reports and the audit trail.
 
-use keystead_admin_api::proto::{self};
+use keystead_admin_api::proto;
 use keystead_auth::json_service::describe_error;
 use keystead_types::json_operation::Declaration;
 use tonic::{Request, Response, Status};

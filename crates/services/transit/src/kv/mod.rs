@@ -1,4 +1,4 @@
-//! The routes of Vault's KV 2 that databases use for their keys. See ADR 14.
+//! The routes of Vault's KV 2 that databases use for their keys. See design decision 14.
 //!
 //! Each version of a path is a stored key. Its name is the path, and its secret is the JSON of `data`.
 
