@@ -11,7 +11,7 @@ SECTIONS {
   .text.later : {
     *(.text._R*tonic* .text._R*_2h2*)
     *(.text._R*rustls*)
-    *(.text._R*keystead_admin* .text._R*keystead_server*explain* .text._R*keystead_grpc*)
+    *(.text._R*keystead_admin* .text._R*keystead_server*explain*)
     *(.text._R*keystead_iam* .text._R*keystead_api*iam*)
     *(.text._R*keystead_raft*peer* .text._R*openraft*replication*)
     *(.text._R*aws_smithy* .text._R*aws_sdk* .text._R*opentelemetry*)
