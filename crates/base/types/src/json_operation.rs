@@ -60,11 +60,14 @@ pub trait JsonOperation: Serialize + DeserializeOwned {
     type Output: Serialize + DeserializeOwned;
 }
 
-/// Declares operations of a service as `Input -> Output: Work;`. An operation has the name of its
-/// input. The form with `const` also defines a list of them.
+/// Declares operations of a service as `Input -> Output: Work;`, and a constant that lists them.
+/// An operation has the name of its input.
 #[macro_export]
 macro_rules! json_operations {
-    (of $service:ident; $($input:ident -> $output:ty: $work:ident;)*) => {
+    (
+        $(#[$attribute:meta])* $visibility:vis const $list:ident of $service:ident;
+        $($input:ident -> $output:ty: $work:ident;)*
+    ) => {
         $(impl $crate::JsonOperation for $input {
             const DECLARATION: $crate::json_operation::Declaration =
                 $crate::json_operation::Declaration {
@@ -74,12 +77,6 @@ macro_rules! json_operations {
                 };
             type Output = $output;
         })*
-    };
-    (
-        $(#[$attribute:meta])* $visibility:vis const $list:ident of $service:ident;
-        $($input:ident -> $output:ty: $work:ident;)*
-    ) => {
-        $crate::json_operations! { of $service; $($input -> $output: $work;)* }
 
         $(#[$attribute])*
         $visibility const $list: &[$crate::json_operation::Declaration] =

@@ -51,9 +51,9 @@ json_operations! {
     ListKmipCertificates -> KmipCertificates: Read;
 }
 
-// These operations have a caller or rights of another kind.
 json_operations! {
-    of SERVICE;
+    /// The operations that have a caller or rights of another kind.
+    pub const SPECIAL_OPERATIONS of SERVICE;
     RehearseKey -> Rehearsed: Read;
     ListRolesForWebIdentity -> AssumableRoles: Read;
 }

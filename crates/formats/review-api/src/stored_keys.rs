@@ -62,7 +62,7 @@ messages! {
 }
 
 json_operations! {
-    of CHANGE_SERVICE;
+    pub const CHANGES of CHANGE_SERVICE;
     EnrolKmipCertificate -> Value: Change;
     RemoveKmipCertificate -> Value: Change;
     CreateKvMount -> Value: Change;

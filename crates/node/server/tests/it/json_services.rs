@@ -2,9 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use keystead_api::cbor::{self, Schema};
-use keystead_review_api::sign_in::ListRolesForWebIdentity;
-use keystead_review_api::{OPERATIONS, RehearseKey, credentials, stored_keys};
-use keystead_types::JsonOperation;
+use keystead_review_api::{OPERATIONS, SPECIAL_OPERATIONS, credentials, stored_keys};
 use keystead_types::json_operation::{Declaration, JsonService};
 use serde_json::{Value, json};
 
@@ -19,18 +17,7 @@ const ALICE: &str = "arn:aws:iam::111111111111:user/alice";
 const DENIED: (u16, &str) = (400, "AccessDeniedException");
 
 fn declared_operations() -> Vec<Declaration> {
-    let unlisted = [
-        RehearseKey::DECLARATION,
-        ListRolesForWebIdentity::DECLARATION,
-        stored_keys::EnrolKmipCertificate::DECLARATION,
-        stored_keys::RemoveKmipCertificate::DECLARATION,
-        stored_keys::CreateKvMount::DECLARATION,
-        stored_keys::CheckKvMount::DECLARATION,
-        stored_keys::DestroyStoredKey::DECLARATION,
-        stored_keys::RestoreStoredKey::DECLARATION,
-        stored_keys::ImportStoredKey::DECLARATION,
-    ];
-    [OPERATIONS, credentials::OPERATIONS, &unlisted].concat()
+    [OPERATIONS, SPECIAL_OPERATIONS, credentials::OPERATIONS, stored_keys::CHANGES].concat()
 }
 
 /// Creates the user and the role that the inputs name.
