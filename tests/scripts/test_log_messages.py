@@ -17,14 +17,15 @@ def messages():
     for path in sorted((ROOT / "crates").glob("**/src/**/*.rs")):
         if path.relative_to(ROOT / "crates").parts[0] in OTHERS:
             continue
-        source = path.read_text().partition("#[cfg(test)]")[0]
+        source = path.read_text().partition("#[cfg(test)]\nmod tests {")[0]
         for call in CALL.finditer(source):
             texts = [re.sub(r"\\\s+", "", text) for text in TEXT.findall(call[1])]
             if texts:
                 yield max(texts, key=len)
 
 
-MESSAGES = sorted(set(messages()))
+# A message that is only a placeholder has no words to look up.
+MESSAGES = sorted({message for message in messages() if not re.fullmatch(r"\{\w*\}", message)})
 
 
 def test_there_are_messages():
