@@ -4,7 +4,7 @@ use keystead_api::kms;
 use keystead_policy::action;
 use keystead_state_machine::proto::Connection::{Connected, Connecting, Disconnected};
 
-use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Rules, Target, key_store};
 use crate::propose;
 
 pub struct ConnectCustomKeyStore;
@@ -15,6 +15,7 @@ impl Operation for ConnectCustomKeyStore {
 
     const NAME: &'static str = "ConnectCustomKeyStore";
     const READ_ONLY: bool = false;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:ConnectCustomKeyStore"))]))

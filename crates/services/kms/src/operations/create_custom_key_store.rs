@@ -6,7 +6,7 @@ use keystead_state_machine::proto::{self, Connection};
 use keystead_state_machine::{Backend, KeyStore};
 
 use super::{
-    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, Target,
     key_store_settings as settings,
 };
 use crate::propose;
@@ -22,6 +22,7 @@ impl Operation for CreateCustomKeyStore {
 
     const NAME: &'static str = "CreateCustomKeyStore";
     const READ_ONLY: bool = false;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::account(action!("kms:CreateCustomKeyStore"));

@@ -14,7 +14,7 @@ use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 use super::key_material::parse_enum;
 use super::key_overrides::{self, KeyOverrides};
 use super::{
-    Call, Event, Failure, Operation, Outcome, Parameters, Plan, SelectText, Service, Target,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, SelectText, Service, Target,
     custom_store_key, first_alias, metadata, put_key_policy, tags,
 };
 use crate::propose;
@@ -33,6 +33,7 @@ impl Operation for CreateKey {
     const NAME: &'static str = "CreateKey";
     const READ_ONLY: bool = false;
     const ADDS_MATERIAL: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
     const UNCHECKED_IN_DEVELOPMENT: Option<SelectText<Self::Input>> =
         Some(key_overrides::material_tag_value);
 

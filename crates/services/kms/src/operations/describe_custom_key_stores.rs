@@ -6,7 +6,7 @@ use keystead_region::{convert, paging};
 use keystead_state_machine::proto::ProxyBackend;
 use keystead_state_machine::{Backend, KeyStore};
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, key_store};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, key_store};
 
 pub struct DescribeCustomKeyStores;
 
@@ -16,6 +16,7 @@ impl Operation for DescribeCustomKeyStores {
 
     const NAME: &'static str = "DescribeCustomKeyStores";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:DescribeCustomKeyStores"))]))

@@ -7,7 +7,7 @@ use keystead_state_machine::proto::Connection::{
 };
 use keystead_state_machine::proto::command;
 
-use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Rules, Target, key_store};
 use crate::propose;
 
 pub struct DisconnectCustomKeyStore;
@@ -18,6 +18,7 @@ impl Operation for DisconnectCustomKeyStore {
 
     const NAME: &'static str = "DisconnectCustomKeyStore";
     const READ_ONLY: bool = false;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:DisconnectCustomKeyStore"))]))

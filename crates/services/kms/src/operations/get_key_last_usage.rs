@@ -5,7 +5,7 @@ use keystead_policy::action;
 use keystead_region::convert;
 use keystead_region::last_use::LastKeyUse;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct GetKeyLastUsage;
 
@@ -15,6 +15,7 @@ impl Operation for GetKeyLastUsage {
 
     const NAME: &'static str = "GetKeyLastUsage";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), action!("kms:GetKeyLastUsage"))]))

@@ -5,7 +5,7 @@ use keystead_policy::{action, condition};
 use keystead_region::policy_text;
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct GetKeyPolicy;
 
@@ -15,6 +15,7 @@ impl Operation for GetKeyPolicy {
 
     const NAME: &'static str = "GetKeyPolicy";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);

@@ -6,7 +6,7 @@ use keystead_region::convert;
 use keystead_state_machine::{Key, MaterialState};
 use keystead_types::{KeyState, UnixMillis};
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, custom_store_key};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key};
 
 pub struct GetKeyRotationStatus;
 
@@ -16,6 +16,7 @@ impl Operation for GetKeyRotationStatus {
 
     const NAME: &'static str = "GetKeyRotationStatus";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (

@@ -9,7 +9,7 @@ use keystead_region::{convert, paging};
 use keystead_state_machine::Alias;
 use keystead_types::{AliasArn, AliasName, KeyId};
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ListAliases;
 
@@ -19,6 +19,7 @@ impl Operation for ListAliases {
 
     const NAME: &'static str = "ListAliases";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:ListAliases"))]))

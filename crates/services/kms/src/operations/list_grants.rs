@@ -6,7 +6,7 @@ use keystead_region::paging;
 use keystead_state_machine::Grant;
 use keystead_types::GrantId;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, grants};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, grants};
 
 pub struct ListGrants;
 
@@ -16,6 +16,7 @@ impl Operation for ListGrants {
 
     const NAME: &'static str = "ListGrants";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::key_id_or_arn(input.key_id(), action!("kms:ListGrants"))

@@ -3,7 +3,7 @@
 use keystead_api::kms;
 use keystead_policy::action;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ListKeyPolicies;
 
@@ -15,6 +15,7 @@ impl Operation for ListKeyPolicies {
 
     const NAME: &'static str = "ListKeyPolicies";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), action!("kms:ListKeyPolicies"))]))

@@ -6,7 +6,7 @@ use keystead_region::{convert, paging};
 use keystead_state_machine::{Key, Material, MaterialState};
 use keystead_types::{MaterialId, Origin};
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, rotation_checks};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, rotation_checks};
 
 pub struct ListKeyRotations;
 
@@ -16,6 +16,7 @@ impl Operation for ListKeyRotations {
 
     const NAME: &'static str = "ListKeyRotations";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), action!("kms:ListKeyRotations"))]))

@@ -5,7 +5,7 @@ use keystead_policy::action;
 use keystead_region::paging;
 use keystead_types::KeyId;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ListKeys;
 
@@ -15,6 +15,7 @@ impl Operation for ListKeys {
 
     const NAME: &'static str = "ListKeys";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:ListKeys"))]))

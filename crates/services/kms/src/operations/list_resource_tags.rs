@@ -4,7 +4,7 @@ use keystead_api::kms;
 use keystead_policy::action;
 use keystead_region::paging;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ListResourceTags;
 
@@ -14,6 +14,7 @@ impl Operation for ListResourceTags {
 
     const NAME: &'static str = "ListResourceTags";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), action!("kms:ListResourceTags"))]))

@@ -5,7 +5,7 @@ use keystead_policy::action;
 use keystead_region::paging;
 use keystead_types::GrantId;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, TargetName, grants};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName, grants};
 
 pub struct ListRetirableGrants;
 
@@ -15,6 +15,7 @@ impl Operation for ListRetirableGrants {
 
     const NAME: &'static str = "ListRetirableGrants";
     const READ_ONLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = retiring_principal(input).map(TargetName::RetiringPrincipal);

@@ -113,7 +113,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// Whether the response waits until a strict archive has the new key material.
     const ADDS_MATERIAL: bool = false;
     /// What the operation requires of its caller and its keys, such as the key state and usage.
-    const RULES: Rules = Rules::ANY_STATE;
+    const RULES: Rules;
 
     /// Parses the request. Never fails, because an invalid request must be audited too. An error to
     /// report before authorisation goes into the plan. An error to report after authorisation goes

@@ -7,7 +7,7 @@ use keystead_state_machine::proto;
 use keystead_types::{AccountId, lower_hex};
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;
-use super::{Call, Failure, Operation, Parameters, Plan, Target, get_key_policy};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, get_key_policy};
 use crate::propose;
 
 pub struct PutKeyPolicy;
@@ -19,6 +19,7 @@ impl Operation for PutKeyPolicy {
     const NAME: &'static str = "PutKeyPolicy";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);

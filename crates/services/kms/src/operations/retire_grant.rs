@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms};
 use keystead_policy::action;
 use keystead_state_machine::proto;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, TargetName};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName};
 use crate::propose;
 
 pub struct RetireGrant;
@@ -16,6 +16,7 @@ impl Operation for RetireGrant {
     const NAME: &'static str = "RetireGrant";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = match (&input.grant_token, &input.key_id, &input.grant_id) {

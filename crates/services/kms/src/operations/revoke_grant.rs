@@ -4,7 +4,7 @@ use keystead_api::{Error, kms};
 use keystead_policy::{action, condition};
 use keystead_state_machine::proto;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, grants};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, grants};
 use crate::propose;
 
 pub struct RevokeGrant;
@@ -16,6 +16,7 @@ impl Operation for RevokeGrant {
     const NAME: &'static str = "RevokeGrant";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::key_id_or_arn(input.key_id(), action!("kms:RevokeGrant"))

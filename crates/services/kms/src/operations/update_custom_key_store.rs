@@ -6,7 +6,8 @@ use keystead_state_machine::proto::Connection::{Connected, Disconnected};
 use keystead_state_machine::{Backend, KeyStore, proto};
 
 use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store, key_store_settings,
+    Call, Failure, Operation, Outcome, Parameters, Plan, Rules, Target, key_store,
+    key_store_settings,
 };
 use crate::propose;
 
@@ -18,6 +19,7 @@ impl Operation for UpdateCustomKeyStore {
 
     const NAME: &'static str = "UpdateCustomKeyStore";
     const READ_ONLY: bool = false;
+    const RULES: Rules = Rules::ANY_STATE;
 
     fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::account(action!("kms:UpdateCustomKeyStore"))]))
