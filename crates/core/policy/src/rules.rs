@@ -63,3 +63,53 @@ pub(crate) const OWNER_ONLY_ACTIONS: [&str; 25] = [
 pub(crate) fn is_owner_only(action: &str) -> bool {
     OWNER_ONLY_ACTIONS.contains(&action)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Action;
+
+    #[test]
+    fn no_action_on_keys_is_open_to_other_accounts_by_oversight() {
+        let across_accounts = [
+            "kms:Encrypt",
+            "kms:Decrypt",
+            "kms:ReEncryptFrom",
+            "kms:ReEncryptTo",
+            "kms:GenerateDataKey",
+            "kms:GenerateDataKeyWithoutPlaintext",
+            "kms:GenerateDataKeyPair",
+            "kms:GenerateDataKeyPairWithoutPlaintext",
+            "kms:Sign",
+            "kms:Verify",
+            "kms:GenerateMac",
+            "kms:VerifyMac",
+            "kms:DeriveSharedSecret",
+            "kms:Encapsulate",
+            "kms:Decapsulate",
+            "kms:GetPublicKey",
+            "kms:DescribeKey",
+            "kms:GetKeyRotationStatus",
+            "kms:ListGrants",
+            "kms:CreateGrant",
+            "kms:RevokeGrant",
+            "kms:AddVaultVersions",
+            "kms:ChooseEncryptionVersion",
+            "kms:ListStoredKeys",
+            "kms:CreateStoredKey",
+            "kms:UpdateStoredKey",
+            "kms:DestroyStoredKey",
+            "kms:RestoreStoredKey",
+            "kms:HideStoredKey",
+            "kms:ImportKvVersion",
+        ];
+        for action in Action::all().filter(|action| action.declaration().key_access.is_some()) {
+            let name = action.name();
+            assert_ne!(
+                is_owner_only(&name.to_lowercase()),
+                across_accounts.contains(&name),
+                "add {name} either to OWNER_ONLY_ACTIONS or to this test"
+            );
+        }
+    }
+}

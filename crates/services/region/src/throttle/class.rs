@@ -146,3 +146,40 @@ impl Class {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_operation_gets_the_quota_of_keys_by_oversight() {
+        let intended = [
+            "CancelKeyDeletion",
+            "ConnectCustomKeyStore",
+            "CreateAlias",
+            "CreateCustomKeyStore",
+            "CreateKey",
+            "DeleteCustomKeyStore",
+            "DescribeCustomKeyStores",
+            "DisableKey",
+            "DisableKeyRotation",
+            "DisconnectCustomKeyStore",
+            "EnableKey",
+            "GetKeyLastUsage",
+            "ReplicateKey",
+            "RotateKeyOnDemand",
+            "UntagResource",
+            "UpdateAlias",
+            "UpdateCustomKeyStore",
+            "UpdateKeyDescription",
+            "UpdatePrimaryRegion",
+        ];
+        for name in keystead_api::kms_operations().iter().map(|operation| operation.name) {
+            assert_eq!(
+                Class::for_operation(name) == Some(Class::Keys),
+                intended.contains(&name),
+                "give {name} a class in `Class::for_operation`, or add it to this test"
+            );
+        }
+    }
+}
