@@ -89,7 +89,7 @@ fn the_first_screen_is_short_and_each_other_command_is_in_its_group_and_in_the_f
         let shown = names.iter().filter(|name| page.contains(&format!("\n  {name} "))).count();
         assert!(
             if path.is_empty() { (18..=22).contains(&shown) } else { shown == names.len() },
-            "{page}"
+            "give each of {names:?} a section in command_line/help.rs, and keep the first screen short:\n{page}"
         );
     }
 }

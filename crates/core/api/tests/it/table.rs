@@ -22,6 +22,10 @@ fn sts_model() -> Map<String, Value> {
     serde_json::from_str(include_str!("../data/sts-operations.json")).unwrap()
 }
 
+fn entry_of<'a>(model: &'a Map<String, Value>, operation: &str) -> &'a Value {
+    model.get(operation).unwrap_or_else(|| panic!("AWS's model in tests/data lacks {operation}"))
+}
+
 /// The STS operations, except the one that is internal to AWS's services.
 fn public_sts_operations() -> Vec<OperationShape> {
     let all = sts_operations().iter();
@@ -51,7 +55,7 @@ fn members_match_the_aws_service_models() {
         [(kms_operations(), kms_model()), (iam_operations(), iam_model()), (&sts, sts_model())]
     {
         for operation in operations {
-            let entry = &model[operation.name];
+            let entry = entry_of(&model, operation.name);
             let input = (operation.input)();
             compare_message(input, &entry["members"], &entry["required"], &mut differences);
             let (output, required) = ((operation.output)(), &entry["output_required"]);
@@ -98,7 +102,12 @@ fn paginated_lists_of_kms_are_written_even_if_empty() {
     for operation in kms_operations() {
         let output = (operation.output)();
         let paginated = output.members.iter().any(|member| member.name == "Truncated");
-        assert_eq!(paginated, kms_model()[operation.name]["paginated"] == true, "{}", output.name);
+        assert_eq!(
+            paginated,
+            entry_of(&kms_model(), operation.name)["paginated"] == true,
+            "{}",
+            output.name
+        );
         for member in output.members {
             let list = matches!(member.value.kind, Kind::List(_));
             assert_eq!(member.emit_empty, list && paginated, "{}.{}", output.name, member.name);
