@@ -36,7 +36,6 @@ ALL_SECTIONS = {
 # A value for each type. The first one that the schema allows is tried.
 EXAMPLES = {
     "Flag": [True],
-    "Number": [9],
     "Duration": ["9h", "9m"],
     "Size": ["9GiB"],
     "List": [["nine"]],
@@ -77,11 +76,14 @@ def rendered_settings(values):
     return settings
 
 
-def example_for(setting, schema):
+def examples_for(setting, schema):
     if "enum" in schema:
-        return schema["enum"][-1]
+        return [schema["enum"][-1]]
+    if setting.type == "Number":
+        # A template's `if` drops 0, and Helm writes a million as 1e+06 unless the template converts it.
+        return [schema.get("minimum", 0), schema.get("maximum", 1_000_000)]
     pattern = schema.get("pattern", "")
-    return next(value for value in EXAMPLES[setting.type] if re.search(pattern, str(value)))
+    return [next(value for value in EXAMPLES[setting.type] if re.search(pattern, str(value)))]
 
 
 def as_text(value):
@@ -110,5 +112,6 @@ def test_a_value_has_the_type_of_its_setting_and_reaches_the_nodes(path):
     for name in path[:-1]:
         table, defaults = table.setdefault(name, {}), defaults[name]
     assert path[-1] in defaults, "values.yaml must show and explain each value"
-    table[path[-1]] = example_for(setting, schema)
-    assert as_text(rendered_settings(values).get(setting.full_name)) == as_text(table[path[-1]])
+    for example in examples_for(setting, schema):
+        table[path[-1]] = example
+        assert as_text(rendered_settings(values).get(setting.full_name)) == as_text(example)
