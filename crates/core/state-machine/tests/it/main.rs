@@ -8,6 +8,7 @@ mod clock_leaps;
 mod common;
 mod credentials;
 mod erasures;
+mod iam_commands;
 mod iam_limits;
 mod iam_model;
 mod iam_rights;
