@@ -19,7 +19,9 @@ const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::r
     openraft::raft::api::management=off,openraft::raft_state=error,rustls::msgs=error";
 
 /// Targets that a release has logged under, and the targets of the same lines today.
-const MOVED_TARGETS: [(&str, &str); 2] = [
+const MOVED_TARGETS: [(&str, &str); 4] = [
+    ("keystead_lifecycle::cluster::enrol", "keystead_lifecycle::cluster::own_place"),
+    ("keystead_node::damaged_database", "keystead_node::production::damaged_database"),
     ("keystead_peers", "keystead_multi_region"),
     ("keystead_server::front::grpc_standard", "keystead_grpc::standard"),
 ];
@@ -123,6 +125,19 @@ mod tests {
                 tracing::enabled!(target: TARGET, Level::DEBUG),
             ]
         })
+    }
+
+    #[test]
+    fn a_filter_may_name_a_module_by_its_released_name() {
+        const JOINING: &str = "keystead_lifecycle::cluster::own_place";
+        const DAMAGE: &str = "keystead_node::production::damaged_database";
+        let directives =
+            "error,keystead_lifecycle::cluster::enrol=info,keystead_node::damaged_database=info";
+        let filter = EnvFilter::try_new(with_current_targets(directives)).unwrap();
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            assert!(tracing::enabled!(target: JOINING, Level::INFO));
+            assert!(tracing::enabled!(target: DAMAGE, Level::INFO));
+        });
     }
 
     #[test]
