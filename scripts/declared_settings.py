@@ -1,4 +1,4 @@
-"""Reads the table of settings, for the manual, the chart's tests and the record of the interface."""
+"""Reads the table of settings, for the manual, the chart's tests and the interface's record."""
 
 import re
 from dataclasses import dataclass
@@ -41,7 +41,14 @@ def read(root: Path) -> list[Setting]:
         is_in_array = row.start() > table_arrays
         settings.append(
             Setting(
-                section, name, value_type, fallback, default, setting_class, description, is_in_array
+                section,
+                name,
+                value_type,
+                fallback,
+                default,
+                setting_class,
+                description,
+                is_in_array,
             )
         )
     if len(settings) != len(ROW_START.findall(text)):

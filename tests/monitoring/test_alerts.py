@@ -173,7 +173,8 @@ def evaluate(folder, cases):
 
 def test_no_warning_silences_a_critical_finding(tmp_path):
     """Any finding may become critical, and a node of 0.6.0 then still names its own rule."""
-    named = set(re.findall(r'"(Keystead\w+)"', (ROOT / "crates/base/health/src/list.rs").read_text()))
+    conditions = (ROOT / "crates/base/health/src/list.rs").read_text()
+    named = set(re.findall(r'"(Keystead\w+)"', conditions))
     warnings = named & {rule["alert"] for rule in RULES if rule["labels"]["severity"] == "warning"}
     assert "KeysteadCertificateExpires" in warnings
     faults = {f"Keystead{name}": fault for name, fault in FAULTS}

@@ -120,7 +120,8 @@ def test_quotes_in_the_name_of_the_cache_delete_nothing(clone):
     (clone.root / "and").mkdir()
     clone.write("sources/build_version.cc", "")
     cache = f"{clone.bin}/Bob's and Al's"
-    done = clone.run("crates/base/rocksdb-library/compile", "quick", "sources", KEYSTEAD_CACHE=cache)
+    script = "crates/base/rocksdb-library/compile"
+    done = clone.run(script, "quick", "sources", KEYSTEAD_CACHE=cache)
     assert "compiling RocksDB" in done.stdout
     assert (clone.root / "and").exists()
 

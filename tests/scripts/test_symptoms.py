@@ -22,7 +22,10 @@ def test_every_alert_has_a_row_here_or_among_the_conditions():
 
 
 def test_every_situation_has_a_row():
-    files = "crates/commands/cli/src/cluster/diagnose/situation.rs", "crates/base/health/src/service.rs"
+    files = (
+        "crates/commands/cli/src/cluster/diagnose/situation.rs",
+        "crates/base/health/src/service.rs",
+    )
     source = "".join((ROOT / file).read_text() for file in files)
     situations = {"Serving", *re.findall(r"Condition::(\w+)", source)}
     assert names_under("Results of diagnose") == situations

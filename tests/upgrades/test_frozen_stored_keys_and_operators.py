@@ -131,7 +131,7 @@ def test_dual_control_stays_on_and_only_a_restore_ends_a_request(site):
 
 
 def test_the_kit_writes_a_profile_that_the_cluster_admits(site):
-    """crates/commands/install/src/prepare/tests.rs compares the secrets of the machines' folders."""
+    """`install/src/prepare/tests.rs` compares the secrets of the machines' folders."""
     command = "cluster", "prepare", "renewed", "--kit=prod/recovery-kit.txt"
     output(site.run(*command, typed=site.expected["passphrase"]))
     check_administrator(site, "renewed/admin")

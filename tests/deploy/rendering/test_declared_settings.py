@@ -1,7 +1,7 @@
 """The chart's schema and templates agree with the program's table of settings.
 
-A value of the chart stands for the setting that has its path in snake case: `audit.dropForSpace` for
-`audit.drop_for_space`, and `audit.s3.region` for `audit.s3_region`.
+A value of the chart stands for the setting that has its path in snake case: `audit.dropForSpace`
+for `audit.drop_for_space`, and `audit.s3.region` for `audit.s3_region`.
 """
 
 import copy
@@ -61,7 +61,7 @@ VALUES = {path: schema for path, schema in leaves(SCHEMA) if setting_name(path) 
 
 
 def rendered_settings(values):
-    """Returns what the nodes get in their file and as variables. A variable keeps an unknown name."""
+    """Returns the nodes' file and variables as settings. An unknown variable keeps its name."""
     manifests = render(**values)
     settings = {}
     for section, table in tomllib.loads(manifests.config_maps["keystead"]["keystead.toml"]).items():
@@ -80,7 +80,7 @@ def examples_for(setting, schema):
     if "enum" in schema:
         return [schema["enum"][-1]]
     if setting.type == "Number":
-        # A template's `if` drops 0, and Helm writes a million as 1e+06 unless the template converts it.
+        # A template's `if` drops 0, and Helm writes a million as 1e+06 without `int`.
         return [schema.get("minimum", 0), schema.get("maximum", 1_000_000)]
     pattern = schema.get("pattern", "")
     return [next(value for value in EXAMPLES[setting.type] if re.search(pattern, str(value)))]

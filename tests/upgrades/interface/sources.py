@@ -10,7 +10,16 @@ from upgrades.interface.facts import Fact, Kind, stated_defaults
 
 # AWS_KMS and AWS_CLOUDHSM are origins of keys.
 VARIABLE = r"\b(?!AWS_KMS\b|AWS_CLOUDHSM)(?:KEYSTEAD|AWS|OTEL|VAULT|BAO)_[A-Z0-9_]+"
-NOT_FOR_USERS = {"tests", "tests.rs", "testing", "harness", "testkit", "test-hooks", "internals", "adr"}
+NOT_FOR_USERS = {
+    "tests",
+    "tests.rs",
+    "testing",
+    "harness",
+    "testkit",
+    "test-hooks",
+    "internals",
+    "adr",
+}
 
 
 def of_tree(root):
