@@ -212,8 +212,8 @@ declare! {
             "how long records are kept");
         AUDIT_KEEP_CHANGES_FOR = ("audit", "keep_changes_for", Duration, Value("3650d"), Adopted,
             "how long records of changes are kept");
-        AUDIT_SYNC_BEFORE_REPLY = ("audit", "sync_before_reply", Flag, Value("false"), Adopted,
-            "put each record on disk before its reply, instead of within 100 ms");
+        AUDIT_SYNC_BEFORE_REPLY = ("audit", "sync_before_reply", Flag, Described("within 100 ms"), Adopted,
+            "put each record on disk before its reply");
         AUDIT_PATH = ("audit", "path", Path, Described("none"), Local,
             "plain file with this node's records, for log shippers");
         AUDIT_ROTATE_AT = ("audit", "rotate_at", Size, Described("never"), Local,
