@@ -19,8 +19,6 @@ pub(super) const INVOCATION_ID_HEADER: &str = "amz-sdk-invocation-id";
 /// The gRPC metadata key with the same purpose as [`INVOCATION_ID_HEADER`].
 pub(super) const GRPC_REQUEST_ID_HEADER: &str = "keystead-request-id";
 
-/// The gRPC metadata key that selects the Region if the node serves several.
-
 /// Whether the header is optional and is read as ASCII, so that other bytes would make it seem absent.
 #[inline]
 pub(super) fn must_be_ascii(name: &str) -> bool {
