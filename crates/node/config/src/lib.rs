@@ -371,10 +371,8 @@ fn read_admin(
     read: &SettingsReader,
     tls: Option<&(PathBuf, PathBuf)>,
 ) -> Result<Option<AdminConfig>> {
-    let (client_ca, own) = (
-        read.path(settings::ADMIN_CLIENT_CA)?,
-        read_cert_and_key_paths(read, settings::ADMIN_CERTIFICATE, settings::ADMIN_KEY)?,
-    );
+    let client_ca = read.path(settings::ADMIN_CLIENT_CA)?;
+    let own = read_cert_and_key_paths(read, settings::ADMIN_CERTIFICATE, settings::ADMIN_KEY)?;
     let Some(listen) = listen::read_address(read, settings::ADMIN_LISTEN)? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");

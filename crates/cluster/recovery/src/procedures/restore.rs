@@ -158,7 +158,8 @@ fn earlier_state(
     let history = &survey.histories[position];
     // A damaged archive is a history of its own beside a backup that continues it.
     let related = survey.histories.iter().filter(|other| history.continues(other));
-    let states = related.flat_map(|one| &one.sources).filter_map(|one| one.earlier_state.as_ref());
+    let sources = related.flat_map(|history| &history.sources);
+    let states = sources.filter_map(|source| source.earlier_state.as_ref());
     // An earlier incarnation counts only until its successor began. Retention may have removed the
     // successor's files of that time.
     let was_current = |view: &View| {
@@ -168,8 +169,8 @@ fn earlier_state(
             || successor.is_some_and(|origin| until.0 < origin.began_ms)
     };
     let latest = states
-        .filter(|one| was_current(one.state.view()))
-        .max_by_key(|one| (one.state.view().applied_index(), one.is_complete));
+        .filter(|earlier| was_current(earlier.state.view()))
+        .max_by_key(|earlier| (earlier.state.view().applied_index(), earlier.is_complete));
     let earlier = latest.with_context(|| {
         format!(
             "the archive begins after {until}; nothing was changed. For the time before an earlier \

@@ -140,7 +140,8 @@ impl Transport for Source {
                 Ok(serde_json::from_slice(&response.json)?)
             }
             Self::Account(client) => {
-                let (target, input) = (search_target(), serde_json::to_value(request)?);
+                let target = search_target();
+                let input = serde_json::to_value(request)?;
                 call_patiently(client, keystead_audit_api::SERVICE.signing_name, &target, &input)
                     .await
             }

@@ -53,7 +53,8 @@ pub fn check_seals<'a>(
 pub async fn begin(config: &Config, new: NewIncarnation) -> Result<()> {
     let NewIncarnation { state, beginning, records } = new;
     let cause = beginning.cause;
-    let (clock, index) = (state.view().clock(), state.view().applied_index());
+    let clock = state.view().clock();
+    let index = state.view().applied_index();
     let seals = usable_seals(config, state.view().wrapped_root_keys())?;
     let seal_advice = match cause {
         // The advice would be to remove a seal that the real cluster needs.
@@ -99,7 +100,7 @@ pub async fn begin(config: &Config, new: NewIncarnation) -> Result<()> {
 fn check_seal_of_kit(config: &Config, view: &View) -> Result<()> {
     let Some(seal) = installed_seal(Path::new(CONFIG_DIR)) else { return Ok(()) };
     let mut configured = config.seals.files.iter().filter_map(|path| file::open_source(path));
-    let is_configured = configured.any(|one| one.id() == seal.id);
+    let is_configured = configured.any(|source| source.id() == seal.id);
     if !is_configured || !seal.may_be_removed(view.wrapped_root_keys(), view.clock()) {
         return Ok(());
     }
@@ -149,7 +150,8 @@ async fn restore_records(config: &Config, records: Vec<(ArchivedRecords, u64)>) 
 /// Opens the configured seals, and creates those that do not exist yet. Skips a seal that fails,
 /// because its HSM or KMS may have been lost together with the cluster. Fails if all seals do.
 fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> {
-    let (mut seals, mut failures) = (Vec::new(), Vec::new());
+    let mut seals = Vec::new();
+    let mut failures = Vec::new();
     for opened in config.seals.open_or_create(roots, true) {
         match opened {
             Ok(seal) => {

@@ -115,16 +115,17 @@ impl Guide for TerminalGuide<'_> {
 
     fn print_left_out(&self, restored: &View, end: &View) -> Result<()> {
         let losses = restored.losses(end).into_iter().map(|loss| {
-            let own = restored.key(&loss.key.id).map_or(&[][..], |key| &key.materials);
-            let materials = loss.key.materials.iter().filter(|one| {
-                one.is_present() && !own.iter().any(|own| own.id == one.id && own.is_present())
+            let kept = restored.key(&loss.key.id).map_or(&[][..], |key| &key.materials);
+            let materials = loss.key.materials.iter().filter(|material| {
+                material.is_present()
+                    && !kept.iter().any(|copy| copy.id == material.id && copy.is_present())
             });
             json!({
                 "KeyId": loss.key.id.to_string(),
                 "Account": loss.key.account.to_string(),
                 "LeftOut": loss.what_is_missing(),
                 "StoredKeys": loss.missing_stored_keys,
-                "Materials": Vec::from_iter(materials.map(|one| one.id.to_string())),
+                "Materials": Vec::from_iter(materials.map(|material| material.id.to_string())),
             })
         });
         let columns = ["KeyId", "Account", "LeftOut", "StoredKeys", "Materials"];
@@ -133,10 +134,14 @@ impl Guide for TerminalGuide<'_> {
             &columns,
             &Vec::from_iter(losses),
         )?;
-        let revocations =
-            restored.revocations_in(end).into_iter().filter(|one| !one.ends_only_sessions());
+        let revocations = restored
+            .revocations_in(end)
+            .into_iter()
+            .filter(|revocation| !revocation.ends_only_sessions());
         let revocations = revocations
-            .map(|one| json!({ "Kind": one.kind, "Later": one.there, "Name": one.name }));
+            .map(|revocation| {
+            json!({ "Kind": revocation.kind, "Later": revocation.there, "Name": revocation.name })
+});
         print_section(
             "Revocations that are left out",
             &["Kind", "Later", "Name"],

@@ -23,7 +23,7 @@ pub(crate) struct Properties {
 /// What it would cost to lose a command, for example in a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Significance {
-    /// Somebody relies on the command. It counts when histories are compared.
+    /// Users rely on the effect of the command, so a comparison of histories counts it.
     Change,
     /// Any history would make up for its loss. A cluster that was rolled back commits such commands
     /// before it finds out, so they must not look like a history of its own.

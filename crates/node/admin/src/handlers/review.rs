@@ -50,7 +50,8 @@ impl AdminService {
         let input = request.get_ref();
         let call = self.call(&request, &input.region).with("keyId", &input.key);
         call.read(async {
-            let (served, key) = (self.served_region(&input.region)?.clone(), input.key.clone());
+            let served = self.served_region(&input.region)?.clone();
+            let key = input.key.clone();
             self.with_explainer(&input.region, move |explainer| {
                 explainer.erasure_status(&key, &served.maintenance)
             })
@@ -72,7 +73,8 @@ impl AdminService {
             });
             let mut report = report.await?;
             report.expiring.extend(self.readiness.certificates.expiring());
-            let (view, transit) = (self.region(region)?.view(), self.readiness.transit.as_ref());
+            let view = self.region(region)?.view();
+            let transit = self.readiness.transit.as_ref();
             report.widened_access = Some(widened_access::report(&view, transit));
             let (production, health) = tokio::join!(
                 production::report(self.served_region(region)?, &self.readiness),

@@ -81,10 +81,10 @@ async fn each_declared_operation_is_served_and_recorded_under_its_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_without_a_policy_learns_and_changes_nothing() {
     let endpoint = start().await;
-    let nobody = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("nobody", &[]).await;
     let before = endpoint.log_index();
     for Declaration { service, name, .. } in declared_operations() {
-        let reply = nobody.call(service, name, &input_for(name, &endpoint.fixture.key)).await;
+        let reply = unprivileged.call(service, name, &input_for(name, &endpoint.fixture.key)).await;
         match name {
             "GetCaller" => assert_eq!(reply.ok()["Allowed"], json!([])),
             "GetKeyDetails" => assert_eq!(reply.ok(), json!({"Key": null})),
@@ -205,9 +205,9 @@ async fn cloudtrail_refuses_invalid_lookups_with_the_codes_of_aws() {
         let reply = endpoint.owner().call(&CLOUDTRAIL, "LookupEvents", &input).await;
         assert_eq!(reply.error(), (400, code), "{input}");
     }
-    let nobody = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("nobody", &[]).await;
     for operation in ["LookupEvents", "DescribeTrails", "ListPublicKeys"] {
-        assert_eq!(nobody.call(&CLOUDTRAIL, operation, &json!({})).await.error(), DENIED);
+        assert_eq!(unprivileged.call(&CLOUDTRAIL, operation, &json!({})).await.error(), DENIED);
     }
 }
 

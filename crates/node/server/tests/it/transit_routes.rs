@@ -81,8 +81,9 @@ async fn a_failing_item_of_a_batch_leaves_the_others_in_their_places() {
             assert_eq!(result["error"].is_string(), *item == bad, "{result}");
         }
     }
-    let nobody = endpoint.user("nobody", &[]).await;
-    let reply = nobody.vault("POST", "transit/decrypt/app", json!({"batch_input": [good]})).await;
+    let unprivileged = endpoint.user("nobody", &[]).await;
+    let reply =
+        unprivileged.vault("POST", "transit/decrypt/app", json!({"batch_input": [good]})).await;
     assert_eq!(reply.status, 403);
 }
 
@@ -161,7 +162,7 @@ async fn a_deleted_version_shows_only_its_metadata_until_it_is_undeleted() {
 async fn a_refused_kv_request_changes_no_version() {
     let endpoint = start_with_two_versions().await;
     let owner = endpoint.owner();
-    let nobody = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("nobody", &[]).await;
     let before = owner.vault("GET", "kv/metadata/db/key", json!({})).await.ok();
     for (client, method, path, input, status) in [
         (&owner, "POST", "data/db/key", json!({"data": {"a": 1}, "options": {"cas": 1}}), 400),
@@ -173,10 +174,10 @@ async fn a_refused_kv_request_changes_no_version() {
         (&owner, "DELETE", "metadata/db/key", json!({}), 400),
         (&owner, "GET", "data/db/key?version=3", json!({}), 404),
         (&owner, "GET", "metadata/db/other", json!({}), 404),
-        (&nobody, "GET", "data/db/key", json!({}), 403),
-        (&nobody, "GET", "data/db/other", json!({}), 403),
-        (&nobody, "GET", "metadata/db/key", json!({}), 403),
-        (&nobody, "DELETE", "data/db/key", json!({}), 403),
+        (&unprivileged, "GET", "data/db/key", json!({}), 403),
+        (&unprivileged, "GET", "data/db/other", json!({}), 403),
+        (&unprivileged, "GET", "metadata/db/key", json!({}), 403),
+        (&unprivileged, "DELETE", "data/db/key", json!({}), 403),
     ] {
         let reply = client.vault(method, &format!("kv/{path}"), input.clone()).await;
         assert_eq!(reply.status, status, "{method} {path} {input}");
