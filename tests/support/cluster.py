@@ -133,7 +133,9 @@ class Member(Server):
 
     def _page(self, page):
         url = f"{self.operations}/{page}"
-        return urllib3.request("GET", url, retries=False, timeout=PROBE_SECONDS)
+        # A kept connection can fail although the node serves: the node closes idle and old ones.
+        with urllib3.PoolManager() as pool:
+            return pool.request("GET", url, retries=False, timeout=PROBE_SECONDS)
 
     def output(self):
         """The log and the audit trail of the process: all that it wrote."""
