@@ -32,6 +32,6 @@ mod upkeep;
 mod uploads;
 mod usage;
 
-pub use api::{operation_of_target, output_schema};
+pub use api::{OPERATIONS, operation_of_target, output_schema};
 pub use service::{CloudTrail, DeliveryOptions};
 pub use space::{Shortage, ShortageKind};

@@ -13,7 +13,7 @@ use keystead_auth::pipeline::{Failure, Reply};
 use keystead_policy::action;
 use keystead_region::paging::Paginator;
 use keystead_state_machine::{Key, View};
-use keystead_types::json_operation::{Declaration, JsonService};
+use keystead_types::json_operation::JsonService;
 use keystead_types::{AccountId, JsonOperation, KeyArn, KeyId, json_operations};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ pub const SERVICE: JsonService = JsonService {
 };
 
 json_operations! {
-    const OPERATIONS of SERVICE;
+    pub const OPERATIONS of SERVICE;
     GetResources -> Value: Read;
 }
 
@@ -66,12 +66,14 @@ impl Kms {
         Box::pin(async move {
             let json_request =
                 JsonRequest { region: &self.region, audit: &self.audit, context: request };
-            let Some(operation) = Declaration::find(OPERATIONS, operation) else {
+            if operation != GetResources::NAME {
                 let text = "Keystead has only GetResources of the tagging API. Tag keys with TagResource of KMS.";
                 let fault = Fault::new("UnsupportedOperationException", text);
                 return Err(json_request.reject(&SERVICE, fault).await).into();
-            };
-            json_request.read(operation, &Handler { kms: self, request, body }).await
+            }
+            json_request
+                .read(GetResources::DECLARATION, &Handler { kms: self, request, body })
+                .await
         })
     }
 }

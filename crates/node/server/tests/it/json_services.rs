@@ -2,22 +2,26 @@
 #![allow(clippy::unwrap_used)]
 
 use keystead_api::cbor::{self, Schema};
+use keystead_audit_api::SERVICE as CLOUDTRAIL;
 use keystead_review_api::{OPERATIONS, SPECIAL_OPERATIONS, credentials, stored_keys};
-use keystead_types::json_operation::{Declaration, JsonService};
+use keystead_types::json_operation::Declaration;
 use serde_json::{Value, json};
 
 use crate::endpoint::{Client, Endpoint, Reply, policy};
 
-const CLOUDTRAIL: JsonService = JsonService {
-    target_prefix: "CloudTrail_20131101.",
-    signing_name: "cloudtrail",
-    event_source: "cloudtrail.amazonaws.com",
-};
 const ALICE: &str = "arn:aws:iam::111111111111:user/alice";
 const DENIED: (u16, &str) = (400, "AccessDeniedException");
 
 fn declared_operations() -> Vec<Declaration> {
-    [OPERATIONS, SPECIAL_OPERATIONS, credentials::OPERATIONS, stored_keys::CHANGES].concat()
+    [
+        OPERATIONS,
+        SPECIAL_OPERATIONS,
+        credentials::OPERATIONS,
+        stored_keys::CHANGES,
+        keystead_cloudtrail::OPERATIONS,
+        keystead_kms::tagging::OPERATIONS,
+    ]
+    .concat()
 }
 
 /// Creates the user and the role that the inputs name.
@@ -53,6 +57,7 @@ fn input_for(operation: &str, key: &str) -> Value {
         "CreateKvMount" | "CheckKvMount" => json!({"Name": "secrets", "KeyArn": key}),
         "DestroyStoredKey" | "RestoreStoredKey" => json!({"KeyArn": key, "Id": "missing"}),
         "ImportStoredKey" => json!({"KeyArn": key, "Object": ""}),
+        "KeysteadSearchEvents" => json!({"follow": {"filter": {}}}),
         _ => json!({}),
     }
 }
@@ -95,7 +100,9 @@ async fn a_user_without_a_policy_learns_and_changes_nothing() {
             "ImportStoredKey" => {}
             _ => {
                 assert_eq!(reply.error(), DENIED, "{name}: {reply:?}");
-                assert_eq!(endpoint.last_event()["errorCode"], "AccessDenied", "{name}");
+                let event = endpoint.last_event();
+                assert_eq!(event["eventName"], name);
+                assert_eq!(event["errorCode"], "AccessDenied", "{name}");
             }
         }
         assert_eq!(endpoint.log_index(), before, "{name}");
@@ -204,10 +211,6 @@ async fn cloudtrail_refuses_invalid_lookups_with_the_codes_of_aws() {
     ] {
         let reply = endpoint.owner().call(&CLOUDTRAIL, "LookupEvents", &input).await;
         assert_eq!(reply.error(), (400, code), "{input}");
-    }
-    let unprivileged = endpoint.user("nobody", &[]).await;
-    for operation in ["LookupEvents", "DescribeTrails", "ListPublicKeys"] {
-        assert_eq!(unprivileged.call(&CLOUDTRAIL, operation, &json!({})).await.error(), DENIED);
     }
 }
 

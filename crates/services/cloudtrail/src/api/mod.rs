@@ -35,7 +35,7 @@ const MAX_SEARCHES_PER_ACCOUNT: usize = 2;
 const MAX_BODY_KIB: usize = 32;
 
 json_operations! {
-    const OPERATIONS of SERVICE;
+    pub const OPERATIONS of SERVICE;
     LookupEvents -> Value: Read;
     KeysteadSearchEvents -> Value: Read;
     DescribeTrails -> Value: Read;
