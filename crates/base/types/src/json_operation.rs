@@ -15,6 +15,9 @@ pub struct JsonService {
 }
 
 /// What a call does. This decides its request quota, and whether its audit record is read-only.
+///
+/// Sign-in and the changes of stored keys share their code with other protocols, and choose the same
+/// quota there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
     /// It counts as a list.

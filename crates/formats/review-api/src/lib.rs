@@ -55,7 +55,7 @@ json_operations! {
     /// The operations that have a caller or rights of another kind.
     pub const SPECIAL_OPERATIONS of SERVICE;
     RehearseKey -> Rehearsed: Read;
-    ListRolesForWebIdentity -> AssumableRoles: Read;
+    ListRolesForWebIdentity -> AssumableRoles: Check;
 }
 
 /// The IAM actions of the operations that reveal more than AWS's API.
