@@ -174,8 +174,8 @@ impl Operation {
 
 fn renewal_properties(op: &proto::ChangeRenewal) -> Properties {
     use change_renewal::Change::{
-        AddNodeIssuer, CreateOperatorIssuer, DropNodeIssuers, SetOperatorRenewal,
-        ShortenRenewalsToMs,
+        AddNodeIssuer, CreateOperatorIssuer, DropNodeIssuers, NoteExpiry, RecordNodeCertificate,
+        RenewOperator, SetOperatorRenewal, ShortenRenewalsToMs,
     };
     let upkeep = |flags| row(RENEWAL_VERSION, Upkeep, Never, flags);
     match op.change {
@@ -187,7 +187,7 @@ fn renewal_properties(op: &proto::ChangeRenewal) -> Properties {
         Some(DropNodeIssuers(_)) => upkeep(&[NodeEvent("DropNodeIssuers")]),
         Some(CreateOperatorIssuer(_)) => upkeep(&[NodeEvent("EnsureOperatorIssuer")]),
         Some(ShortenRenewalsToMs(_)) => upkeep(&[NodeEvent("ShortenOperatorRenewals")]),
-        _ => upkeep(&[]),
+        Some(RenewOperator(_) | NoteExpiry(_) | RecordNodeCertificate(_)) | None => upkeep(&[]),
     }
 }
 
