@@ -5,7 +5,9 @@ for `audit.drop_for_space`, and `audit.s3.region` for `audit.s3_region`.
 """
 
 import copy
+import functools
 import json
+import operator
 import re
 import tomllib
 
@@ -115,3 +117,15 @@ def test_a_value_has_the_type_of_its_setting_and_reaches_the_nodes(path):
     for example in examples_for(setting, schema):
         table[path[-1]] = example
         assert as_text(rendered_settings(values).get(setting.full_name)) == as_text(example)
+
+
+def test_a_value_is_empty_or_has_the_default_of_its_setting():
+    different = set()
+    for path in VALUES:
+        setting = SETTINGS[setting_name(path)]
+        default = functools.reduce(operator.getitem, path, DEFAULTS)
+        have_defaults = setting.fallback == "Value" and default not in ("", None, [])
+        if have_defaults and as_text(default) != setting.default:
+            different.add(setting.full_name)
+    # The chart turns the archive on together with the backups.
+    assert different == {"backup.archive"}

@@ -287,6 +287,23 @@ fn a_default_that_is_spelled_out_changes_neither_the_node_nor_its_record() {
 }
 
 #[test]
+fn transit_has_the_defaults_of_a_development_node() {
+    let config =
+        parse(&format!("{MINIMAL_CONFIG}\n[transit]\naccount = \"111122223333\"")).unwrap();
+    let mounts = keystead_transit::Mounts::of_account("111122223333".parse().unwrap());
+    assert_eq!(config.transit, Some(mounts));
+}
+
+/// The record of shared settings leaves out every `false`, so it could not show that members differ
+/// in a flag that is on by default.
+#[test]
+fn every_flag_is_off_by_default() {
+    for setting in SETTINGS.iter().filter(|setting| setting.value_type == settings::Type::Flag) {
+        assert_ne!(setting.default_value(), Some("true"), "{setting}");
+    }
+}
+
+#[test]
 fn no_adopted_setting_names_a_file() {
     use settings::{Class, Type};
     for setting in SETTINGS.iter().filter(|setting| setting.class == Class::Adopted) {
