@@ -47,8 +47,8 @@ pub enum Fallback {
 /// describes this for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// A machine that lacks the setting gets the cluster's value. Such a setting must not name a
-    /// file, a module or a destination, or make a node trust anybody.
+    /// `cluster install` and `cluster adopt-settings` copy the cluster's value to a machine that lacks
+    /// it. Such a setting must not name a file, a module or a destination, or make a node trust anybody.
     Adopted,
     /// The cluster records the value, and only a person sets it.
     Compared,
