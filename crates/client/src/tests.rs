@@ -60,8 +60,8 @@ async fn the_error_for_a_missing_token_file_has_its_path() {
 #[tokio::test]
 async fn debug_shows_no_token() {
     let credentials = Credentials::Token("sesame~sesame".into());
-    let client = without_nodes().kms(credentials.clone()).await.unwrap();
-    let shown = format!("{credentials:?} {client:?}");
+    let bearer = credentials.clone().start(without_nodes().sts()).await.unwrap();
+    let shown = format!("{credentials:?} {bearer:?}");
     assert!(!shown.contains("sesame"), "{shown}");
 }
 

@@ -27,6 +27,7 @@ fn code<T>(reply: Reply<T>) -> Code {
 struct Node {
     client: AdminClient,
     trail: PathBuf,
+    records_seen: usize,
     _folder: TempDir,
 }
 
@@ -36,15 +37,21 @@ impl Node {
         let trail = path.with_file_name("audit.json");
         let region = region_with_trail("eu-west-1", Some(&trail)).await;
         serve(&path, vec![region], open_trail(None)).await;
-        Self { client: AdminClient::connect_local(&path).await.unwrap(), trail, _folder: folder }
+        let client = AdminClient::connect_local(&path).await.unwrap();
+        Self { client, trail, records_seen: 0, _folder: folder }
     }
 
     fn trail_text(&self) -> String {
         std::fs::read_to_string(&self.trail).unwrap()
     }
 
-    fn last_record(&self) -> Value {
-        serde_json::from_str(self.trail_text().lines().last().unwrap()).unwrap()
+    /// Returns the last audit record, which must be newer than the one that it returned before.
+    fn new_record(&mut self) -> Value {
+        let trail = self.trail_text();
+        let records = trail.lines().count();
+        assert!(records > self.records_seen, "the call has left no audit record");
+        self.records_seen = records;
+        serde_json::from_str(trail.lines().last().unwrap()).unwrap()
     }
 
     async fn create_account(&mut self) -> proto::CreateAccountResponse {
@@ -128,7 +135,7 @@ async fn a_service_needs_a_valid_name_and_a_signing_name_of_its_own() {
     ];
     for (name, expected) in cases {
         assert_eq!(code(node.add_service(name).await), expected, "{name}");
-        assert_eq!(node.last_record()["errorCode"], format!("{expected:?}"));
+        assert_eq!(node.new_record()["errorCode"], format!("{expected:?}"));
     }
     assert_eq!(node.services().await.len(), 1);
 }
@@ -173,7 +180,7 @@ async fn break_glass_needs_enough_shares_and_a_target_that_exists() {
     ];
     for (row, (secrets, what, expected)) in cases.into_iter().enumerate() {
         assert_eq!(code(node.break_glass(secrets, what, "").await), expected, "row {row}");
-        assert_eq!(node.last_record()["eventName"], "BreakGlass");
+        assert_eq!(node.new_record()["eventName"], "BreakGlass");
     }
     let trail = node.trail_text();
     assert!(shares.iter().chain(&passphrase).all(|secret| !trail.contains(secret)));
@@ -230,7 +237,7 @@ async fn a_wrong_call_about_credentials_is_refused_and_recorded_without_a_secret
     ];
     for (operation, input) in malformed {
         assert_eq!(node.credentials("", operation, &input).await, Code::InvalidArgument, "{input}");
-        assert_eq!(node.last_record()["eventName"], "Credentials");
+        assert_eq!(node.new_record()["eventName"], "Credentials");
     }
     assert!(!node.trail_text().contains(&root.secret_access_key));
 
@@ -241,7 +248,7 @@ async fn a_wrong_call_about_credentials_is_refused_and_recorded_without_a_secret
     ];
     for (account, expected) in accounts {
         assert_eq!(node.credentials(account, list, &json!({})).await, expected);
-        assert_eq!(node.last_record()["eventName"], list);
+        assert_eq!(node.new_record()["eventName"], list);
     }
     let unknown_user = json!({ "User": "ann" });
     assert_eq!(node.credentials(ACCOUNT, revoke, &unknown_user).await, Code::FailedPrecondition);
@@ -265,7 +272,7 @@ async fn a_failover_and_its_plan_need_another_region_and_keys_that_exist() {
                 carry_out,
             };
             assert_eq!(code(node.client.api().fail_over(request).await), expected, "{lost}");
-            let record = node.last_record();
+            let record = node.new_record();
             assert_eq!(record["eventName"], name);
             assert_eq!(record["readOnly"], !carry_out);
             assert_eq!(record["requestParameters"]["lostRegion"], lost);
@@ -280,7 +287,7 @@ async fn the_record_of_a_call_has_the_name_of_its_method() {
     macro_rules! assert_recorded {
         ($($service:ident.$method:ident($request:ident) as $name:literal;)*) => {$(
             drop(node.client.$service().$method(proto::$request::default()).await);
-            assert_eq!(node.last_record()["eventName"], $name);
+            assert_eq!(node.new_record()["eventName"], $name);
         )*};
     }
     assert_recorded! {
