@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 NOT_PRODUCT = {"tests", "tests.rs", "testkit", "testkit.rs", "examples", "harness", "models"}
+# Only tests compile these files.
+TEST_FILES = ("_tests.rs", "/single_node.rs", "/storage_suite.rs", "/store/sim.rs")
 INLINE_TESTS = re.compile(r"^#\[cfg\(test\)\]\n(?:pub\S* )?mod \w+ \{", re.MULTILINE)
 FUNCTION = re.compile(r"^( *)(?:pub\S* )?(?:const |async |unsafe )*fn (\w+)")
 
@@ -47,6 +49,8 @@ def read_lcov(text: str) -> Iterator[SourceFile]:
     for record in text.split("end_of_record"):
         found = re.search(r"^SF:(.*/crates/(.*/src/.*))$", record, re.MULTILINE)
         if not found or not NOT_PRODUCT.isdisjoint(found[2].split("/")):
+            continue
+        if found[2].endswith(TEST_FILES):
             continue
         lines = INLINE_TESTS.split(Path(found[1]).read_text())[0].splitlines()
         counts = re.findall(r"^DA:(\d+),(\d+)", record, re.MULTILINE)
