@@ -138,10 +138,9 @@ impl Guide for TerminalGuide<'_> {
             .revocations_in(end)
             .into_iter()
             .filter(|revocation| !revocation.ends_only_sessions());
-        let revocations = revocations
-            .map(|revocation| {
+        let revocations = revocations.map(|revocation| {
             json!({ "Kind": revocation.kind, "Later": revocation.there, "Name": revocation.name })
-});
+        });
         print_section(
             "Revocations that are left out",
             &["Kind", "Later", "Name"],
