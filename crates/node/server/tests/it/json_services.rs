@@ -86,7 +86,7 @@ async fn each_declared_operation_is_served_and_recorded_under_its_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_without_a_policy_learns_and_changes_nothing() {
     let endpoint = start().await;
-    let unprivileged = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("unprivileged", &[]).await;
     let before = endpoint.log_index();
     for Declaration { service, name, .. } in declared_operations() {
         let reply = unprivileged.call(service, name, &input_for(name, &endpoint.fixture.key)).await;

@@ -81,7 +81,7 @@ async fn a_failing_item_of_a_batch_leaves_the_others_in_their_places() {
             assert_eq!(result["error"].is_string(), *item == bad, "{result}");
         }
     }
-    let unprivileged = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("unprivileged", &[]).await;
     let reply =
         unprivileged.vault("POST", "transit/decrypt/app", json!({"batch_input": [good]})).await;
     assert_eq!(reply.status, 403);
@@ -162,7 +162,7 @@ async fn a_deleted_version_shows_only_its_metadata_until_it_is_undeleted() {
 async fn a_refused_kv_request_changes_no_version() {
     let endpoint = start_with_two_versions().await;
     let owner = endpoint.owner();
-    let unprivileged = endpoint.user("nobody", &[]).await;
+    let unprivileged = endpoint.user("unprivileged", &[]).await;
     let before = owner.vault("GET", "kv/metadata/db/key", json!({})).await.ok();
     for (client, method, path, input, status) in [
         (&owner, "POST", "data/db/key", json!({"data": {"a": 1}, "options": {"cas": 1}}), 400),
