@@ -7,9 +7,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 MANUAL = sorted(str(page.relative_to(ROOT)) for page in (ROOT / "docs").rglob("*.md"))
 CONTRIBUTING = sorted(str(page.relative_to(ROOT)) for page in (ROOT / "contributing").glob("*.md"))
 PAGES = ("README.md", "deploy/README.md", *MANUAL, *CONTRIBUTING)
-# tests/clients/recipes runs each of these pages, except for the section that is named beside it.
+# tests/clients/recipes runs each of these pages, except for any section that is named beside it.
 # It checks that it leaves out no other block.
-CLIENT_PAGES = {"docs/use/clients.md": "Profiles", "docs/use/libraries.md": "gRPC"}
+CLIENT_PAGES = {"docs/use/clients.md": "Profiles", "docs/use/libraries.md": None}
 # tests/deploy/helm runs these pages and sections, and checks that it leaves out no block.
 KUBERNETES_PAGES = (
     "docs/start/helm.md",
@@ -43,7 +43,8 @@ def page_text(page, section=None):
 
 def recipe_text(page):
     """The part of a page about clients that tests/clients/recipes runs."""
-    return page_text(page).replace(page_text(page, CLIENT_PAGES[page]), "")
+    text, other_section = page_text(page), CLIENT_PAGES[page]
+    return text.replace(page_text(page, other_section), "") if other_section else text
 
 
 def recipe_headings():
@@ -51,7 +52,8 @@ def recipe_headings():
     return {
         (page, heading)
         for page, other_section in CLIENT_PAGES.items()
-        for heading in blocks(page).keys() - blocks(page, section=other_section).keys()
+        for heading in blocks(page)
+        if not other_section or heading not in blocks(page, section=other_section)
     }
 
 

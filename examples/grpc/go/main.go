@@ -1,27 +1,36 @@
-// Encrypts a text and decrypts it again.
+// Encrypts each line of standard input, decrypts it again, and prints it.
 package main
 
 import (
+	"bufio"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"log"
 	"os"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	_ "google.golang.org/grpc/health" // skips nodes that are not ready
+	"google.golang.org/grpc/keepalive"
 
 	kmsv1 "example/keystead/kms/v1"
 )
 
-// token sends a token with each call, over TLS only.
-type token string
+// timedTokens gives each call a token that proves the access key for the next five minutes.
+type timedTokens struct{}
 
-func (t token) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": "Bearer " + string(t)}, nil
+func (timedTokens) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	now := time.Now().Unix()
+	proof := hmac.New(sha256.New, []byte(os.Getenv("AWS_SECRET_ACCESS_KEY")))
+	fmt.Fprintf(proof, "keystead timed token\n%s\n%d", os.Getenv("AWS_REGION"), now)
+	token := fmt.Sprintf("kt.%s.%d.%x", os.Getenv("AWS_ACCESS_KEY_ID"), now, proof.Sum(nil))
+	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
-func (token) RequireTransportSecurity() bool { return true }
+func (timedTokens) RequireTransportSecurity() bool { return true }
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -33,17 +42,26 @@ func must[T any](value T, err error) T {
 func main() {
 	tls := must(credentials.NewClientTLSFromFile(os.Getenv("AWS_CA_BUNDLE"), ""))
 	config := must(os.ReadFile("service-config.json"))
+	// Pings find a node that hangs, so that its calls move to another one.
+	pings := keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
 	connection := must(grpc.NewClient(os.Getenv("KEYSTEAD_TARGET"),
 		grpc.WithTransportCredentials(tls),
-		grpc.WithPerRPCCredentials(token(os.Getenv("KEYSTEAD_TOKEN"))),
-		grpc.WithDefaultServiceConfig(string(config))))
+		grpc.WithPerRPCCredentials(timedTokens{}),
+		grpc.WithDefaultServiceConfig(string(config)),
+		grpc.WithKeepaliveParams(pings)))
 	defer connection.Close()
 
-	ctx, kms := context.Background(), kmsv1.NewKeyManagementServiceClient(connection)
-	key, purpose := "alias/first", map[string]string{"purpose": "example"}
-	encrypted := must(kms.Encrypt(ctx, &kmsv1.EncryptRequest{
-		KeyId: &key, Plaintext: []byte("hello"), EncryptionContext: purpose}))
-	decrypted := must(kms.Decrypt(ctx, &kmsv1.DecryptRequest{
-		CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: purpose}))
-	fmt.Println(string(decrypted.Plaintext))
+	kms := kmsv1.NewKeyManagementServiceClient(connection)
+	purpose := map[string]string{"purpose": "example"}
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		encrypted := must(kms.Encrypt(context.Background(), &kmsv1.EncryptRequest{
+			KeyId: new("alias/first"), Plaintext: lines.Bytes(), EncryptionContext: purpose}))
+		decrypted := must(kms.Decrypt(context.Background(), &kmsv1.DecryptRequest{
+			CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: purpose}))
+		fmt.Println(string(decrypted.Plaintext))
+	}
+	if err := lines.Err(); err != nil {
+		log.Fatal(err)
+	}
 }

@@ -1,24 +1,24 @@
-"""The examples for gRPC clients, from an empty folder and as docs/use/libraries.md#grpc says."""
+"""The examples for gRPC clients, from an empty folder and as docs/use/grpc.md says."""
 
+import datetime
 import json
-import os
+import re
 import shutil
-import subprocess
-import venv
+import sys
 
 import pytest
+from cluster.machine_clock import MachineClock, needs_libfaketime
 from support.certificates import Authority
-from support.node import ROOT, Server, binary, example, whole_lines
+from support.grpc_examples import EXAMPLES, PAGE, TOOLS, Example
+from support.line_client import LineClient
+from support.node import REGION, Server, example, whole_lines
 from support.oidc import AUDIENCE, Issuer
-from support.pages import blocks
+from support.pages import blocks, page_text
+from support.people import new_user
 from support.policies import allow, policy, statement, text_of
 from support.sessions import new_role
 
-EXAMPLES, PROTOS = ROOT / "examples/grpc", ROOT / "proto/client"
-# Packages are downloaded, and compiled.
-RUN_SECONDS = 400
 ISSUER = Issuer("https://by-file.example.com")
-TOOLS = {"Python": "python3", "Go": "go", "Java": "mvn", "Node.js": "npm"}
 # Other projects use these numbers for options of their own.
 OWN_OPTIONS = """
 syntax = "proto3";
@@ -29,10 +29,8 @@ extend google.protobuf.FieldOptions { optional int64 mine = 50002; }
 """
 
 
-@pytest.fixture(scope="module")
-def server(tmp_path_factory):
+def start_server(folder, environment=None):
     """A server with TLS, and a key for the examples."""
-    folder = tmp_path_factory.mktemp("server")
     authority = Authority("servers")
     certificate, key = authority.issue(dns=["localhost"]).write(
         folder / "own.pem", folder / "own.key"
@@ -42,114 +40,165 @@ def server(tmp_path_factory):
     (folder / "jwks.json").write_text(ISSUER.jwks())
     issuers = [{"url": ISSUER.url, "jwks_file": str(folder / "jwks.json")}]
     settings = {"tls": tls, "security": {"require_token_proof": True}, "oidc.issuer": issuers}
-    server = Server(folder, settings).initialise()
+    server = Server(folder, settings, environment or {}).initialise()
     server.authority = str(folder / "ca.pem")
     server.start()
     kms = server.client()
     key = kms.create_key()["KeyMetadata"]["KeyId"]
     kms.create_alias(AliasName="alias/first", TargetKeyId=key)
+    return server
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    server = start_server(tmp_path_factory.mktemp("server"))
     yield server
     assert server.stop() == 0
 
 
-@pytest.fixture
-def shell(server, tmp_path):
-    """Runs commands in an empty folder; gives what they print."""
-    programs = tmp_path / "bin"
-    programs.mkdir()
-    (programs / "keystead").symlink_to(binary())
-    folder = tmp_path / "work"
-    folder.mkdir()
-    environment = server.shell(
-        AWS_CA_BUNDLE=server.authority,
-        GOBIN=str(programs),
-        KEYSTEAD_PROTOS=str(PROTOS),
-        KEYSTEAD_TARGET=f"dns:///localhost:{server.port}",
-        PATH=f"{tmp_path}/python/bin:{programs}:{os.environ['PATH']}",
-    )
-
-    def run(commands):
-        done = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", commands],
-            cwd=folder,
-            env=environment,
-            capture_output=True,
-            text=True,
-            timeout=RUN_SECONDS,
-        )
-        assert done.returncode == 0, f"{commands}\n{done.stdout[-2000:]}\n{done.stderr[-2000:]}"
-        return done.stdout
-
-    environment["KEYSTEAD_TOKEN"] = run("keystead credentials token").strip()
-    run.folder = folder
-    return run
+@pytest.fixture(scope="module")
+def python_example(tmp_path_factory):
+    """The example in Python, built with the packages of the tests so that nothing is downloaded."""
+    copy = Example("Python", tmp_path_factory.mktemp("python"))
+    shutil.copytree(EXAMPLES / "python", copy.sources)
+    shutil.copy(EXAMPLES / "service-config.json", copy.sources)
+    _install, generate = copy.build_commands.splitlines()
+    copy.run(generate.replace("python", sys.executable, 1))
+    return copy
 
 
-def prepare(shell, tmp_path, language):
-    """Copies an example; and makes what its page expects to be installed."""
+def new_caller(server, *actions):
+    """The variables of an example, for a new user who may do only these actions."""
+    user = new_user(server, allow(list(actions or ("kms:Encrypt", "kms:Decrypt"))))
+    access_key_id, secret = user.credentials
+    return {
+        "AWS_ACCESS_KEY_ID": access_key_id,
+        "AWS_SECRET_ACCESS_KEY": secret,
+        "AWS_REGION": REGION,
+        "AWS_CA_BUNDLE": server.authority,
+        "KEYSTEAD_TARGET": f"dns:///localhost:{server.port}",
+    }
+
+
+def prepared(language, folder):
     if not shutil.which(TOOLS[language]):
         pytest.skip(f"{TOOLS[language]} is not installed")
-    name = language.lower().removesuffix(".js")
-    shutil.copytree(EXAMPLES / name, shell.folder, dirs_exist_ok=True)
-    shutil.copy(EXAMPLES / "service-config.json", shell.folder)
-    if language in ("Python", "Go"):
-        venv.create(tmp_path / "python", with_pip=True)
-    if language == "Go":
-        # The compiler of the protos, by the name that it has in distributions.
-        shell("pip install --quiet grpcio-tools")
-        protoc = tmp_path / "bin/protoc"
-        protoc.write_text('#!/bin/sh\nexec python -m grpc_tools.protoc "$@"\n')
-        protoc.chmod(0o755)
+    return Example(language, folder).prepare()
+
+
+def check_example(command, folder, variables):
+    """It answers line by line, ends with its input, and fails with the error of a call."""
+    with LineClient(command, folder, variables) as client:
+        client.echo("hello")
+        client.echo("a second line")
+        client.process.stdin.close()
+        assert client.receive() is None
+        assert client.process.wait() == 0, client.error_text()
+    with LineClient(command, folder, variables | {"AWS_SECRET_ACCESS_KEY": "wrong"}) as client:
+        assert "unauthenticated" in client.failure().lower()
+
+
+def identities(server):
+    """The callers of Encrypt in the audit trail, oldest first."""
+    records = map(json.loads, whole_lines(server.folder / "audit.json").splitlines())
+    return [record["userIdentity"] for record in records if record.get("eventName") == "Encrypt"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("language", TOOLS)
-def test_an_example(shell, tmp_path, language):
-    prepare(shell, tmp_path, language)
-    [commands] = blocks("docs/use/libraries.md")[f"gRPC in {language}"]
-    assert "hello" in shell(commands).splitlines()
+def test_an_example(server, tmp_path, language):
+    copy = prepared(language, tmp_path)
+    copy.run(copy.build_commands)
+    check_example(copy.start_command, copy.sources, copy.variables | new_caller(server))
 
 
-def test_the_example_in_rust(shell, server):
+def test_the_example_in_python(server, python_example):
+    check_example(f"{sys.executable} main.py", python_example.sources, new_caller(server))
+
+
+def test_the_example_in_rust(server, tmp_path):
     """It is built with the workspace: from an empty folder that would take minutes."""
-    program = example("grpc")
-    nodes = f"https://localhost:{server.port}"
-    assert shell(f"KEYSTEAD_NODES={nodes} {program}") == "hello\n"
+    node = f"https://localhost:{server.port}"
     # A node that is down: calls go to the other one.
-    assert shell(f"KEYSTEAD_NODES=https://localhost:1,{nodes} {program}") == "hello\n"
+    nodes = {"KEYSTEAD_NODES": f"https://localhost:1,{node}"}
+    check_example(example("grpc"), tmp_path, new_caller(server) | nodes)
 
 
-def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
+def test_the_example_in_rust_with_the_token_of_a_pod(server, tmp_path):
     iam = server.client("iam")
     provider = iam.create_open_id_connect_provider(Url=ISSUER.url, ClientIDList=[AUDIENCE])
     trusted = {"Federated": provider["OpenIDConnectProviderArn"]}
     trust = statement(Principal=trusted, Action="sts:AssumeRoleWithWebIdentity", Resource=None)
     role = new_role(server, allow("kms:*"), document=text_of(policy(trust)))
-    (shell.folder / "token").write_text(ISSUER.token())
-    pod = f"AWS_ROLE_ARN={role['Arn']} AWS_WEB_IDENTITY_TOKEN_FILE=token"
-    program = example("grpc")
-    assert shell(f"{pod} KEYSTEAD_NODES=https://localhost:{server.port} {program}") == "hello\n"
-    last = json.loads(whole_lines(server.folder / "audit.json").splitlines()[-1])
-    assert last["userIdentity"]["arn"].endswith("/keystead-client")
+    (tmp_path / "token").write_text(ISSUER.token())
+    variables = {
+        "AWS_CA_BUNDLE": server.authority,
+        "AWS_ROLE_ARN": role["Arn"],
+        "AWS_WEB_IDENTITY_TOKEN_FILE": "token",
+        "KEYSTEAD_NODES": f"https://localhost:{server.port}",
+    }
+    with LineClient(example("grpc"), tmp_path, variables) as client:
+        client.echo("hello")
+    assert identities(server)[-1]["arn"].endswith("/keystead-client")
+
+
+def test_the_values_on_the_page_give_its_token(python_example):
+    """The other tests show that a node accepts the tokens of this function."""
+    values = dict(re.findall(r"^\| ([\w ]+) \| `(.+)` \|$", page_text(PAGE, "Timed tokens"), re.M))
+    code = f"import main; main.time.time = lambda: {values['time']}; print(main.timed_token())"
+    printed = python_example.run(
+        f"{sys.executable} -c '{code}'",
+        AWS_ACCESS_KEY_ID=values["access key id"],
+        AWS_SECRET_ACCESS_KEY=values["secret access key"],
+        AWS_REGION=values["Region"],
+    )
+    assert printed.strip() == values["token"]
+
+
+@needs_libfaketime
+def test_the_session_of_a_role_is_renewed(python_example, tmp_path):
+    """A copy of the program that never renews shows that the first session really expires."""
+    [program] = blocks(PAGE, ["python"])["Use and renew a role's session"]
+    (python_example.sources / "renewing.py").write_text(program)
+    never_renewing = program.replace("time.time() >= self.renew_at", "False")
+    (python_example.sources / "never_renewing.py").write_text(never_renewing)
+    clock = MachineClock(tmp_path)
+    server = start_server(tmp_path, clock.environment)
+    role = new_role(server, allow(["kms:Encrypt", "kms:Decrypt"]))
+    variables = new_caller(server, "sts:AssumeRole") | clock.environment
+    variables["AWS_ROLE_ARN"] = role["Arn"]
+
+    def start(name):
+        return LineClient(f"{sys.executable} {name}", python_example.sources, variables)
+
+    with start("never_renewing.py") as control, start("renewing.py") as client:
+        control.echo("hello")
+        # The steps end before the first renewal, at it, after the first expiry, and after a pause.
+        for minutes in 0, 45, 10, 10, 180:
+            clock.advance(datetime.timedelta(minutes=minutes))
+            client.echo("hello")
+        _, *sessions = (identity["accessKeyId"] for identity in identities(server))
+        assert [sessions.index(session) for session in sessions] == [0, 0, 2, 2, 4]
+        assert "expired" in control.failure()
+    assert server.stop() == 0
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("language", ["Python", "Go"])
-def test_a_program_with_options_of_its_own(shell, tmp_path, language):
+def test_a_program_with_options_of_its_own(server, tmp_path, language):
     """Both programs refuse two options with one number."""
-    prepare(shell, tmp_path, language)
-    [commands] = blocks("docs/use/libraries.md")[f"gRPC in {language}"]
-    (shell.folder / "own").mkdir()
-    (shell.folder / "own/own.proto").write_text(OWN_OPTIONS)
+    copy = prepared(language, tmp_path)
+    (copy.sources / "own").mkdir()
+    (copy.sources / "own/own.proto").write_text(OWN_OPTIONS)
     protoc = "protoc -I . --go_out=. --go_opt=paths=source_relative own/own.proto"
     if language == "Python":
         protoc = "python -m grpc_tools.protoc -I . --python_out=. own/own.proto"
-        own, main = "import own.own_pb2\n", shell.folder / "main.py"
+        own, main = "import own.own_pb2\n", copy.sources / "main.py"
         main.write_text(main.read_text().replace("import grpc\n", f"import grpc\n{own}", 1))
     else:
-        main = shell.folder / "main.go"
+        main = copy.sources / "main.go"
         text = main.read_text()
         main.write_text(text.replace("\tkmsv1 ", '\t_ "example/own"\n\tkmsv1 ', 1))
     generate = "python -m grpc_tools.protoc" if language == "Python" else "protoc"
-    commands = commands.replace(f"\n{generate}", f"\n{protoc}\n{generate}", 1)
-    assert "hello" in shell(commands).splitlines()
+    copy.run(copy.build_commands.replace(f"\n{generate}", f"\n{protoc}\n{generate}", 1))
+    assert copy.run(f"echo hello | {copy.start_command}", **new_caller(server)) == "hello\n"
