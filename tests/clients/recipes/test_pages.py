@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from clients.recipes import test_recipes
+from clients.recipes import test_recipes, test_seal_move
 from clients.recipes.recipes import prints, sections
 from support.pages import CLIENT_PAGES, ROOT, page_text, recipe_text
 
@@ -20,7 +20,8 @@ VERSION = re.compile(r"\d+(?:\.\d+)+")
 
 
 def test_every_section_has_a_test():
-    tests = [test for name, test in vars(test_recipes).items() if name.startswith("test_")]
+    names = vars(test_recipes) | vars(test_seal_move)
+    tests = [test for name, test in names.items() if name.startswith("test_")]
     run = {mark.args[0] for test in tests for mark in test.pytestmark if mark.name == "recipe"}
     assert run | {"Set up"} == sections().keys()
 
