@@ -1,0 +1,1 @@
+"""Castellan, Barbican, hvac and confluent-kafka as clients of KV, KMIP and transit."""
