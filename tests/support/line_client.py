@@ -1,5 +1,6 @@
 """A running example for gRPC clients, which answers each line of its input with the same line."""
 
+import contextlib
 import select
 import subprocess
 import tempfile
@@ -33,7 +34,9 @@ class LineClient:
             self.process.kill()
 
     def send(self, text):
-        self.process.stdin.write(f"{text}\n".encode())
+        # If the process has ended, `expect` reports why.
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.write(f"{text}\n".encode())
 
     def receive(self):
         """Returns the next line of the output, or None if the process has ended."""
