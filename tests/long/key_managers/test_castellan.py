@@ -142,7 +142,7 @@ def test_a_value_that_is_too_large_raises(manager):
 
 
 @pytest.mark.parametrize("line", ["kv_path = my keys", "kv_path = schlüssel", "namespace = cloud"])
-def test_a_setting_that_only_vault_accepts_raises(reader, tmp_path, line):
+def test_a_wrong_setting_raises(reader, tmp_path, line):
     manager = new_manager(tmp_path, f"{reader.follow(RECIPE)}{line}\n")
     with pytest.raises(REFUSALS):
         manager.create_key(CONTEXT, "AES", 256)
