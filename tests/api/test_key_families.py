@@ -116,7 +116,7 @@ class TestCreation:
             )
             assert (answer.code, answer.message) == (INVALID, said)
 
-    @pytest.mark.parametrize("spec", enumeration("CustomerMasterKeySpec"))
+    @pytest.mark.parametrize("spec", enumeration("KeySpec"))
     def test_the_old_name_of_the_spec(self, call, spec):
         usage = next((usage for its, usage in ALGORITHMS if its == spec), "SIGN_VERIFY")
         answer = call("CreateKey", CustomerMasterKeySpec=spec, KeyUsage=usage)
@@ -140,7 +140,7 @@ class TestDescription:
             return
         assert answer.body.pop("KeyId") == key.arn
         assert answer.body.pop("PublicKey")
-        assert answer.body.pop("CustomerMasterKeySpec", spec) == spec
+        assert answer.body.pop("CustomerMasterKeySpec") == spec
         listed = {LISTED_AS[usage]: ALGORITHMS[spec, usage]}
         assert answer.body == {"KeySpec": spec, "KeyUsage": usage} | listed
 
@@ -153,8 +153,8 @@ class TestDescription:
 def check_metadata(metadata, spec, usage):
     """Spec and usage, and exactly the algorithms that go with them."""
     assert (metadata["KeySpec"], metadata["KeyUsage"]) == (spec, usage)
-    if spec in enumeration("CustomerMasterKeySpec"):
-        assert metadata["CustomerMasterKeySpec"] == spec
+    # Prowler reads only the old name, also for the specs that AWS's model lacks there.
+    assert metadata["CustomerMasterKeySpec"] == spec
     assert (metadata["KeyState"], metadata["Origin"]) == ("Enabled", "AWS_KMS")
     lists = {name: metadata[name] for name in LISTED_AS.values() if name in metadata}
     assert lists == {LISTED_AS[usage]: ALGORITHMS[spec, usage]}

@@ -138,6 +138,17 @@ const MEMBERS_ABSENT_HERE: [&str; 7] = [
     "TrustedIdentityPropagationContext",
 ];
 
+/// The model lacks these values of `CustomerMasterKeySpec`, but clients read that member of any key.
+const SPECS_WITHOUT_OLD_NAME_IN_MODEL: [&str; 7] = [
+    "ML_DSA_44",
+    "ML_DSA_65",
+    "ML_DSA_87",
+    "ECC_NIST_EDWARDS25519",
+    "ML_KEM_512",
+    "ML_KEM_768",
+    "ML_KEM_1024",
+];
+
 /// Records every difference between a message and its entry in the model.
 fn compare_message(
     message: &MessageShape,
@@ -184,7 +195,11 @@ fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec
     match value.kind {
         Kind::Enum(shape) => {
             same("name", shape().name.into(), &upper_camel(&entry["shape"]));
-            same("enum", shape().value_names.into(), &entry["enum"]);
+            let mut names = shape().value_names.to_vec();
+            if shape().name == "CustomerMasterKeySpec" {
+                names.retain(|name| !SPECS_WITHOUT_OLD_NAME_IN_MODEL.contains(name));
+            }
+            same("enum", names.into(), &entry["enum"]);
         }
         Kind::Structure(shape) => {
             same("name", shape().name.into(), &entry["shape"]);

@@ -70,7 +70,7 @@ fn pending_window_days(key: &Key) -> Option<i32> {
     waits.then(|| i32::try_from(key.pending_window_days).ok()).flatten()
 }
 
-/// Returns the key spec as the deprecated `CustomerMasterKeySpec`; `None` for newer specs.
+/// Returns the key spec as the deprecated `CustomerMasterKeySpec`.
 pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
     convert::enum_number(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
 }
