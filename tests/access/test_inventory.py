@@ -219,6 +219,9 @@ def test_the_credential_report(server, auditor):
     rows = {row["arn"]: row for row in csv.DictReader(io.StringIO(report["Content"].decode()))}
     assert all(len(row) == 22 and None not in row.values() for row in rows.values())
     assert next(iter(rows.values()))["user"] == "<root_account>"
+    # Prowler takes any other text in the root's cell for a time.
+    assert next(iter(rows.values()))["password_last_used"] == "no_information"
+    assert rows[odd.arn]["password_last_used"] == "N/A"
     assert b";=" not in report["Content"]
     own, other = rows[auditor.arn], rows[odd.arn]
     assert (own["access_key_1_active"], own["access_key_2_active"]) == ("true", "false")

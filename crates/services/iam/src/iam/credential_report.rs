@@ -22,6 +22,8 @@ const HEADER: &str = "user,arn,user_creation_time,password_enabled,password_last
 const NOT_APPLICABLE: &str = "N/A";
 /// Keystead has no passwords, no second factors and no signing certificates.
 const NO_PASSWORD: &str = "false,N/A,N/A,N/A,false";
+/// In AWS, the root's last use of a password is a time or `no_information`, and tools rely on that.
+const NO_ROOT_PASSWORD: &str = "false,no_information,N/A,N/A,false";
 const NO_CERTIFICATES: &str = "false,N/A,false,N/A";
 
 operation!(
@@ -70,7 +72,8 @@ fn row(
     let keys = (0..limits::ACCESS_KEYS_PER_OWNER)
         .map(|place| access_key_cells(call, keys.get(place).map(|key| &***key)).join(","));
     let (name, arn, keys) = (cell(name), cell(arn), Vec::from_iter(keys).join(","));
-    format!("{name},{arn},{},{NO_PASSWORD},{keys},{NO_CERTIFICATES}", time(created))
+    let password = if user.is_some() { NO_PASSWORD } else { NO_ROOT_PASSWORD };
+    format!("{name},{arn},{},{password},{keys},{NO_CERTIFICATES}", time(created))
 }
 
 fn access_key_cells(call: Call<'_>, key: Option<&AccessKey>) -> [String; 5] {
