@@ -86,6 +86,8 @@ def test_a_member_that_was_stopped_is_searched_and_validated_in_s3(site, tmp_pat
     )
     assert request_ids(records_in(events)) == requests[::-1]
     first.done("audit", "verify")
+    status = first.client("cloudtrail").get_trail_status
+    assert status(Name=first.name)["IsLogging"] and not status(Name=gone.name)["IsLogging"]
 
     trail = f"--trail-arn=arn:aws:cloudtrail:{REGION}:{ACCOUNT}:trail/{gone.name}"
     start = f"--start-time={(datetime.now(UTC) - timedelta(days=1)).date()}"

@@ -147,6 +147,24 @@ def test_the_sessions_that_a_trust_has_let_in_end_and_the_others_stay(server, th
     assert works(server.client("sts", credentials=stranger).get_caller_identity)
 
 
+def test_tags_that_were_changed_through_the_tagging_api_come_back(server, thief):
+    keys = [new_key(server), new_key(server)]
+    tags = [{"TagKey": "stage", "TagValue": "test"}, {"TagKey": "team", "TagValue": "shop"}]
+    for key in keys:
+        server.client().tag_resource(KeyId=key, Tags=tags)
+    tagging = thief.client("resourcegroupstaggingapi")
+    tagging.tag_resources(ResourceARNList=keys, Tags={"team": "bank", "added": "x"})
+    tagging.untag_resources(ResourceARNList=keys, TagKeys=["stage"])
+
+    def tags_of_keys():
+        return [server.client().list_resource_tags(KeyId=key)["Tags"] for key in keys]
+
+    assert tags not in tags_of_keys()
+    answer = go_back(server, thief)
+    assert tags_of_keys() == [tags, tags]
+    assert all(step["Commands"] for step in answer["WayBack"])
+
+
 def test_a_person_whom_a_condition_had_kept_out_loses_the_session(server, thief):
     key = new_key(server)
     role = new_role(server, allow("kms:*"), document=text({"Effect": "Allow"} | FOR_TOKENS))

@@ -16,8 +16,15 @@ from support.models import DATA, FILES, members, model
 
 TABLES = FILES | {"kms": "operations.json"}
 SMALL_SERVICES = {
-    "cloudtrail": ["DescribeTrails", "ListPublicKeys", "LookupEvents"],
-    "resourcegroupstaggingapi": ["GetResources"],
+    "cloudtrail": [
+        "DescribeTrails",
+        "GetEventSelectors",
+        "GetTrailStatus",
+        "ListPublicKeys",
+        "ListTags",
+        "LookupEvents",
+    ],
+    "resourcegroupstaggingapi": ["GetResources", "TagResources", "UntagResources"],
 }
 
 

@@ -11,6 +11,7 @@ use keystead_policy::Action;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
 use keystead_state_machine::View;
+use keystead_telemetry::RequestTrace;
 use keystead_types::json_operation::{Declaration, JsonService, Work};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -18,8 +19,9 @@ use serde_json::json;
 use crate::authenticate::authenticate;
 use crate::authorise::Authoriser;
 use crate::caller::Caller;
+use crate::condition_values::ConditionValues;
 use crate::conditions::{ConditionInputs, RequestSource};
-use crate::context::RequestContext;
+use crate::context::{Invocation, RequestContext};
 use crate::pipeline::{self, Attempt, Failure, Reply, RequestHandler, ServiceError};
 use crate::planned_request::PlannedRequest;
 use crate::resource::Resource;
@@ -36,10 +38,10 @@ pub struct JsonRequest<'a> {
     pub context: &'a RequestContext,
 }
 
-/// Decodes, authorises and answers a read, once its caller is known and within its quota.
+/// Decodes, authorises and answers a request, once its caller is known and within its quota.
 pub trait Responder: Sync {
-    /// Whether the read only runs other requests. Each of those then counts as a concurrent request
-    /// of the account, and the read itself does not.
+    /// Whether the request only runs other requests. Each of those then counts as a concurrent request
+    /// of the account, and this one does not.
     const RUNS_OTHER_REQUESTS: bool = false;
 
     fn respond(
@@ -58,8 +60,32 @@ impl<'a> JsonRequest<'a> {
         responder: &impl Responder,
     ) -> Reply<Bytes, Fault> {
         let event = self.audit_event(operation.service, operation.name);
-        let handler = Read { request: self, operation, responder };
+        let handler = Handler { request: self, operation, responder };
         pipeline::run(&handler, self.region, self.audit, self.context, event).await
+    }
+
+    /// Like [`Self::read`], for an operation whose responder makes each change in a request of its own.
+    pub async fn change_in_parts(
+        self,
+        operation: Declaration,
+        responder: &impl Responder,
+    ) -> Reply<Bytes, Fault> {
+        let mut event = self.audit_event(operation.service, operation.name);
+        event.read_only = Some(false);
+        let handler = Handler { request: self, operation, responder };
+        pipeline::run(&handler, self.region, self.audit, self.context, event).await
+    }
+
+    /// Returns the context for one part of such an operation. If the client retries the request, the
+    /// part with the same name counts as a retry too.
+    pub fn context_for_part(self, part_name: &str) -> Result<Box<RequestContext>, Error> {
+        let mut context = Box::new(self.context.for_next_item(RequestTrace::start(None))?);
+        context.invocation = self.context.invocation.as_ref().map(|whole| Invocation {
+            id: whole.id.clone(),
+            body: whole.body.clone(),
+            query: format!("{}&part={part_name}", whole.query),
+        });
+        Ok(context)
     }
 
     /// Prepares an operation that may propose a command.
@@ -95,13 +121,13 @@ fn quota_for(work: Work) -> Class {
     }
 }
 
-struct Read<'a, R> {
+struct Handler<'a, R> {
     request: JsonRequest<'a>,
     operation: Declaration,
     responder: &'a R,
 }
 
-impl<R: Responder> RequestHandler for Read<'_, R> {
+impl<R: Responder> RequestHandler for Handler<'_, R> {
     type Response = Bytes;
     type Fault = Fault;
 
@@ -185,6 +211,18 @@ pub fn authorise(
     action: Action,
     event: &mut Event,
 ) -> Result<(), Error> {
+    let no_values = ConditionValues::default();
+    authorise_with_values((region, view), (request, caller), action, no_values, event)
+}
+
+/// Like [`authorise`], for a request whose parameters set condition keys.
+pub fn authorise_with_values(
+    (region, view): (&RegionServer, &View),
+    (request, caller): (&RequestContext, &Caller),
+    action: Action,
+    condition_values: ConditionValues<'_>,
+    event: &mut Event,
+) -> Result<(), Error> {
     let principal = &caller.principal;
     if caller.via_service().is_some() {
         return Err(messages::access_denied_via_service(principal, action.name()));
@@ -196,7 +234,8 @@ pub fn authorise(
         session: caller.session.as_deref(),
         source: RequestSource::Request(request),
     };
-    let mut resources = [Resource::whole_account(action, principal.account())];
+    let account = Resource::whole_account(action, principal.account());
+    let mut resources = [Resource { condition_values, ..account }];
     Authoriser::new(principal, inputs).check(&mut resources, event)
 }
 

@@ -71,8 +71,18 @@ impl<M: Message> Input<M> {
 impl Kms {
     /// Authenticates, throttles, validates, authorises, executes and audits one call of `O`. The
     /// future must be polled to its end, because otherwise a use of a key could lack its audit event.
-    pub async fn invoke<O: Operation>(
+    pub fn invoke<O: Operation>(
         &self,
+        request: &RequestContext,
+        input: impl Into<Input<O::Input>>,
+    ) -> impl Future<Output = Reply<O::Output>> {
+        self.invoke_signed_for::<O>("kms", request, input)
+    }
+
+    /// Like [`Self::invoke`], for a part of a request that is signed for another service.
+    pub(crate) async fn invoke_signed_for<O: Operation>(
+        &self,
+        signing_name: &'static str,
         request: &RequestContext,
         input: impl Into<Input<O::Input>>,
     ) -> Reply<O::Output> {
@@ -80,7 +90,7 @@ impl Kms {
         let unchecked =
             O::UNCHECKED_IN_DEVELOPMENT.filter(|_| self.region.settings.development.is_some());
         let input = LazyLock::new(move || input.validate(unchecked));
-        let handler = KmsHandler::<O, _> { kms: self, request, input };
+        let handler = KmsHandler::<O, _> { kms: self, signing_name, request, input };
         let mut event = request.audit_event(KMS_SOURCE, O::NAME, self.region.name());
         event.read_only = Some(O::READ_ONLY);
         let usage = O::RULES.required_usage.filter(|_| !request.is_part_of_change);
@@ -107,6 +117,7 @@ impl Kms {
 /// ```
 struct KmsHandler<'a, O: Operation, F> {
     kms: &'a Kms,
+    signing_name: &'static str,
     request: &'a RequestContext,
     /// The first attempt validates the input, and retries reuse it.
     input: LazyLock<Result<O::Input, Error>, F>,
@@ -120,7 +131,8 @@ where
     type Fault = Error;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
-        authenticate::authenticate(self.request, &self.kms.region, view, "kms").map(Some)
+        authenticate::authenticate(self.request, &self.kms.region, view, self.signing_name)
+            .map(Some)
     }
 
     /// The compiler copies this function for each operation. To keep the copies small, the steps

@@ -28,5 +28,12 @@ pub(super) const ACTIONS: &[Declaration] = &[
     declare("cloudtrail:LookupEvents", &[Account], &[AwsJson]),
     declare("cloudtrail:DescribeTrails", &[Account], &[AwsJson]),
     declare("cloudtrail:ListPublicKeys", &[Account], &[AwsJson]),
+    // These three also need `cloudtrail:DescribeTrails`.
+    declare("cloudtrail:GetTrailStatus", &[Account], &[AwsJson]),
+    declare("cloudtrail:GetEventSelectors", &[Account], &[AwsJson]),
+    declare("cloudtrail:ListTags", &[Account], &[AwsJson]),
     declare("tag:GetResources", &[Account], &[AwsJson]),
+    // These two also need `kms:TagResource` or `kms:UntagResource` on each key.
+    declare("tag:TagResources", &[Account], &[AwsJson]),
+    declare("tag:UntagResources", &[Account], &[AwsJson]),
 ];

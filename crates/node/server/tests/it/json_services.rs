@@ -60,6 +60,11 @@ fn input_for(operation: &str, key: &str) -> Value {
         "DestroyStoredKey" | "RestoreStoredKey" => json!({"KeyArn": key, "Id": "missing"}),
         "ImportStoredKey" => json!({"KeyArn": key, "Object": ""}),
         "KeysteadSearchEvents" => json!({"follow": {"filter": {}}}),
+        "GetTrailStatus" => json!({"Name": "missing"}),
+        "GetEventSelectors" => json!({"TrailName": "missing"}),
+        "ListTags" => json!({"ResourceIdList": ["missing"]}),
+        "TagResources" => json!({"ResourceARNList": [key], "Tags": {"team": "shop"}}),
+        "UntagResources" => json!({"ResourceARNList": [key], "TagKeys": ["team"]}),
         _ => json!({}),
     }
 }
@@ -76,6 +81,9 @@ async fn each_declared_operation_is_served_and_recorded_under_its_name() {
             "ListRolesForWebIdentity" => (400, "InvalidTokenException"),
             "ReadmitPerson" | "DestroyStoredKey" | "RestoreStoredKey" => (400, "NotFoundException"),
             "ImportStoredKey" => (400, "ValidationException"),
+            // Without delivery to S3, there are no trails.
+            "GetTrailStatus" | "GetEventSelectors" => (400, "TrailNotFoundException"),
+            "ListTags" => (400, "ResourceNotFoundException"),
             _ => (200, ""),
         };
         assert_eq!(reply.error(), expected, "{name}: {reply:?}");

@@ -2,6 +2,7 @@
 
 mod gap_events;
 mod lookup_events;
+mod trail_details;
 mod trails;
 mod unsupported;
 
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::lookup_events::LookupEvents;
+use self::trail_details::{GetEventSelectors, GetTrailStatus, ListTags};
 use self::trails::DescribeTrails;
 use crate::service::CloudTrail;
 
@@ -39,10 +41,14 @@ json_operations! {
     LookupEvents -> Value: Read;
     KeysteadSearchEvents -> Value: Read;
     DescribeTrails -> Value: Read;
+    GetTrailStatus -> Value: Read;
+    GetEventSelectors -> Value: Read;
+    ListTags -> Value: Read;
     ListPublicKeys -> Value: Read;
 }
 
 const LOOKUP_EVENTS: Action = action!("cloudtrail:LookupEvents");
+const DESCRIBE_TRAILS: Action = action!("cloudtrail:DescribeTrails");
 
 /// Keystead's own searches. The output depends on the request.
 #[derive(Serialize, Deserialize)]
@@ -123,9 +129,23 @@ impl Handler<'_> {
         let account = caller.principal.account();
         let output = match self.name {
             DescribeTrails::NAME => {
-                let input =
-                    self.admit(view, caller, action!("cloudtrail:DescribeTrails"), event)?;
+                let input = self.admit(view, caller, DESCRIBE_TRAILS, event)?;
                 trails::describe(service, account, &input)
+            }
+            GetTrailStatus::NAME => {
+                let action = action!("cloudtrail:GetTrailStatus");
+                let input = self.admit_on_trails(view, caller, action, event)?;
+                trail_details::status(service, account, &input)?
+            }
+            GetEventSelectors::NAME => {
+                let action = action!("cloudtrail:GetEventSelectors");
+                let input = self.admit_on_trails(view, caller, action, event)?;
+                trail_details::event_selectors(service, account, &input)?
+            }
+            ListTags::NAME => {
+                let action = action!("cloudtrail:ListTags");
+                let input = self.admit_on_trails(view, caller, action, event)?;
+                trail_details::tags(service, account, &input)?
             }
             ListPublicKeys::NAME => {
                 self.authorise(view, caller, action!("cloudtrail:ListPublicKeys"), event)?;
@@ -163,6 +183,19 @@ impl Handler<'_> {
         let input = json_service::decode_request(self.request, &self.body, MAX_BODY_KIB)?;
         event.set_parameters(Parameters::from_message(&input));
         self.authorise(view, caller, action, event).map(|()| input)
+    }
+
+    /// Like [`Self::admit`], for an answer that shows whether a trail exists. That needs the right to
+    /// list the trails too, so that a wildcard such as `cloudtrail:Get*` does not reveal the members.
+    fn admit_on_trails<T: JsonOperation>(
+        &self,
+        view: &View,
+        caller: &Caller,
+        action: Action,
+        event: &mut Event,
+    ) -> Result<T, Fault> {
+        let input = self.admit(view, caller, action, event)?;
+        self.authorise(view, caller, DESCRIBE_TRAILS, event).map(|()| input)
     }
 
     fn authorise(

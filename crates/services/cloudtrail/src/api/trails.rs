@@ -22,17 +22,47 @@ pub(super) struct DescribeTrails {
     trail_name_list: Option<Vec<String>>,
 }
 
-/// Each member is a trail, also a former one. All are taken to deliver to the place that this one does.
+/// The records that one member delivers for one account.
+pub(super) struct Trail {
+    name: String,
+    pub arn: String,
+    pub is_of_current_member: bool,
+}
+
+impl Trail {
+    pub(super) fn is(&self, name_or_arn: &str) -> bool {
+        self.name == name_or_arn || self.arn == name_or_arn
+    }
+}
+
+/// Each member is a trail, also a former one. Without delivery to S3, there are no trails.
+pub(super) fn list(service: &CloudTrail, account: AccountId) -> Vec<Trail> {
+    if !service.delivers() {
+        return Vec::new();
+    }
+    let region = service.region.name();
+    let view = service.region.view();
+    let current: BTreeSet<String> =
+        service.members().iter().map(|one| trail_name(&one.member.name)).collect();
+    let recorded = view.audit().trails().map(|trail| &trail.name).filter(|name| !name.is_empty());
+    let mut names = current.clone();
+    names.extend(recorded.map(|name| trail_name(name)));
+    let trails = names.into_iter().map(|name| Trail {
+        arn: format!("arn:aws:cloudtrail:{region}:{account}:trail/{name}"),
+        is_of_current_member: current.contains(&name),
+        name,
+    });
+    trails.collect()
+}
+
+/// All members are taken to deliver to the place that this one does.
 pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeTrails) -> Value {
-    let (region, wanted) =
-        (service.region.name(), input.trail_name_list.as_deref().unwrap_or_default());
-    let (view, members) = (service.region.view(), service.members());
-    let former = view.audit().trails().map(|trail| &trail.name).filter(|name| !name.is_empty());
-    let names =
-        members.iter().map(|one| &one.member.name).chain(former).map(|name| trail_name(name));
-    let trails = BTreeSet::from_iter(names).into_iter().filter_map(|name| {
+    let region = service.region.name();
+    let wanted = input.trail_name_list.as_deref().unwrap_or_default();
+    let is_wanted = |trail: &Trail| wanted.is_empty() || wanted.iter().any(|one| trail.is(one));
+    let trails = list(service, account).into_iter().filter(is_wanted);
+    let trails = trails.filter_map(|Trail { name, arn, .. }| {
         let location = &service.delivery.as_ref()?.location;
-        let arn = format!("arn:aws:cloudtrail:{region}:{account}:trail/{name}");
         let mut trail = json!({
             "Name": name,
             "TrailARN": arn,
@@ -48,7 +78,7 @@ pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &Describ
         if let Some(prefix) = location.prefix.strip_suffix('/') {
             trail["S3KeyPrefix"] = json!(prefix);
         }
-        (wanted.is_empty() || wanted.contains(&name) || wanted.contains(&arn)).then_some(trail)
+        Some(trail)
     });
     json!({ "trailList": trails.collect::<Vec<_>>() })
 }

@@ -8,15 +8,14 @@ const NAMES: &str = "\
     AddTags CancelQuery CreateChannel CreateDashboard CreateEventDataStore CreateTrail \
     DeleteChannel DeleteDashboard DeleteEventDataStore DeleteResourcePolicy DeleteTrail \
     DeregisterOrganizationDelegatedAdmin DescribeQuery DisableFederation EnableFederation \
-    GenerateQuery GetChannel GetDashboard GetEventConfiguration GetEventDataStore \
-    GetEventSelectors GetImport GetInsightSelectors GetQueryResults GetResourcePolicy GetTrail \
-    GetTrailStatus ListChannels ListDashboards ListEventDataStores ListImportFailures \
-    ListImports ListInsightsData ListInsightsMetricData ListQueries ListTags ListTrails \
-    PutEventConfiguration PutEventSelectors PutInsightSelectors PutResourcePolicy \
-    RegisterOrganizationDelegatedAdmin RemoveTags RestoreEventDataStore SearchSampleQueries \
-    StartDashboardRefresh StartEventDataStoreIngestion StartImport StartLogging StartQuery \
-    StopEventDataStoreIngestion StopImport StopLogging UpdateChannel UpdateDashboard \
-    UpdateEventDataStore UpdateTrail";
+    GenerateQuery GetChannel GetDashboard GetEventConfiguration GetEventDataStore GetImport \
+    GetInsightSelectors GetQueryResults GetResourcePolicy GetTrail ListChannels ListDashboards \
+    ListEventDataStores ListImportFailures ListImports ListInsightsData ListInsightsMetricData \
+    ListQueries ListTrails PutEventConfiguration PutEventSelectors PutInsightSelectors \
+    PutResourcePolicy RegisterOrganizationDelegatedAdmin RemoveTags RestoreEventDataStore \
+    SearchSampleQueries StartDashboardRefresh StartEventDataStoreIngestion StartImport \
+    StartLogging StartQuery StopEventDataStoreIngestion StopImport StopLogging UpdateChannel \
+    UpdateDashboard UpdateEventDataStore UpdateTrail";
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -37,6 +36,7 @@ pub(super) fn refuse(body: &[u8], event: &mut Event) -> Fault {
     event.set_parameters(Parameters::from_message(
         &serde_json::from_slice::<Input>(body).unwrap_or_default(),
     ));
-    let text = "Keystead has only LookupEvents, DescribeTrails and ListPublicKeys of CloudTrail.";
+    let text = "Keystead has only LookupEvents, DescribeTrails, GetTrailStatus, GetEventSelectors, \
+                ListTags and ListPublicKeys of CloudTrail.";
     Fault::new("UnsupportedOperationException", text)
 }

@@ -78,7 +78,7 @@ mod rotation_checks;
 mod rules;
 mod signing_scheme;
 mod symmetric;
-mod tags;
+pub(crate) mod tags;
 
 use keystead_api::{Error, Message};
 use keystead_audit::{Event, Parameters};

@@ -47,12 +47,16 @@ pub(super) fn reject_reserved_tag_key(name: &str) -> Result<(), Error> {
     if reserved { Err(messages::reserved_tag()) } else { Ok(()) }
 }
 
-/// Converts tags for the audit record. Hides the value of `MATERIAL_TAG`, which is key material.
+/// Converts tags for the audit record.
 pub(super) fn audit_parameters(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
-        let value =
-            if tag.tag_key() == key_overrides::MATERIAL_TAG { "(hidden)" } else { tag.tag_value() };
+        let value = recorded_value(tag.tag_key(), tag.tag_value());
         json!({ "tagKey": tag.tag_key(), "tagValue": value })
     };
     tags.iter().map(recorded).collect()
+}
+
+/// Hides the value of `MATERIAL_TAG`, which is key material.
+pub(crate) fn recorded_value<'a>(key: &str, value: &'a str) -> &'a str {
+    if key == key_overrides::MATERIAL_TAG { "(hidden)" } else { value }
 }

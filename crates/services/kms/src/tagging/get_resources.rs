@@ -1,35 +1,23 @@
-//! GetResources of the Resource Groups Tagging API: finds the keys of an account by their tags.
+//! GetResources: finds the keys of an account by their tags.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use keystead_audit::{Event, Parameters};
 use keystead_auth::caller::Caller;
 use keystead_auth::context::RequestContext;
-use keystead_auth::json_service::{self, Fault, JsonRequest, Responder};
-use keystead_auth::pipeline::{Failure, Reply};
+use keystead_auth::json_service::{self, Fault, Responder};
+use keystead_auth::pipeline::Failure;
 use keystead_policy::action;
 use keystead_region::paging::Paginator;
 use keystead_state_machine::{Key, View};
-use keystead_types::json_operation::JsonService;
-use keystead_types::{AccountId, JsonOperation, KeyArn, KeyId, json_operations};
+use keystead_types::{AccountId, JsonOperation, KeyArn, KeyId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::invalid;
 use crate::service::Kms;
-
-pub const SERVICE: JsonService = JsonService {
-    target_prefix: "ResourceGroupsTaggingAPI_20170126.",
-    signing_name: "tagging",
-    event_source: "tagging.amazonaws.com",
-};
-
-json_operations! {
-    pub const OPERATIONS of SERVICE;
-    GetResources -> Value: Read;
-}
 
 const MAX_BODY_KIB: usize = 128;
 const MAX_PAGE_KEYS: usize = 100;
@@ -38,7 +26,7 @@ const MAX_SEARCHED_KEYS: usize = 2000;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all(deserialize = "PascalCase", serialize = "camelCase"))]
-struct GetResources {
+pub(super) struct GetResources {
     pagination_token: Option<String>,
     tag_filters: Vec<TagFilter>,
     resources_per_page: Option<usize>,
@@ -55,33 +43,10 @@ struct TagFilter {
     values: Vec<String>,
 }
 
-impl Kms {
-    /// Authenticates, throttles, authorises, executes and audits one call of the tagging API.
-    pub fn invoke_tagging<'a>(
-        &'a self,
-        request: &'a RequestContext,
-        operation: &'a str,
-        body: Bytes,
-    ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
-        Box::pin(async move {
-            let json_request =
-                JsonRequest { region: &self.region, audit: &self.audit, context: request };
-            if operation != GetResources::NAME {
-                let text = "Keystead has only GetResources of the tagging API. Tag keys with TagResource of KMS.";
-                let fault = Fault::new("UnsupportedOperationException", text);
-                return Err(json_request.reject(&SERVICE, fault).await).into();
-            }
-            json_request
-                .read(GetResources::DECLARATION, &Handler { kms: self, request, body })
-                .await
-        })
-    }
-}
-
-struct Handler<'a> {
-    kms: &'a Kms,
-    request: &'a RequestContext,
-    body: Bytes,
+pub(super) struct Handler<'a> {
+    pub kms: &'a Kms,
+    pub request: &'a RequestContext,
+    pub body: Bytes,
 }
 
 impl Responder for Handler<'_> {
@@ -213,8 +178,4 @@ impl GetResources {
         };
         !key.tags.is_empty() && self.tag_filters.iter().all(fits)
     }
-}
-
-fn invalid(text: &str) -> Fault {
-    Fault::new("InvalidParameterException", text)
 }
