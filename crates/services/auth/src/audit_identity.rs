@@ -71,6 +71,7 @@ pub fn set_claimed_key(
         Credentials::AccessKey { id, .. } | Credentials::LastingToken { id, .. } => {
             (id.parse().ok(), None)
         }
+        Credentials::TimedToken(token) => (token.access_key_id.parse().ok(), None),
         Credentials::SessionToken { token, .. } => (None, open(token)),
         Credentials::Certificate(identity) => {
             return set_claimed_certificate(event, request, certified_account(identity, region));

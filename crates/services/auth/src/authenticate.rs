@@ -23,7 +23,7 @@ use crate::credentials::{AuthenticationError, Credentials, LENIENT_HINT, ROLE_AR
 use crate::sessions::{self, PreparedSession, Session, SessionNames};
 use crate::transit_input::{KV_PROTOCOL, TRANSIT_PROTOCOL};
 use crate::web_identity::WebIdentityContext;
-use crate::{certificate_session, lasting_token, token_proof};
+use crate::{certificate_session, lasting_token, timed_token, token_proof};
 
 /// Clients may sign a request to a global service (IAM, STS) for these Regions too. `us-east-1` is
 /// the home of those services. `aws-global` is `Region.AWS_GLOBAL` in the AWS SDK for Java.
@@ -73,6 +73,7 @@ fn identify_caller(
     let Some(development) = &region.settings.development else {
         return verify_credentials(request, region, view, service, other_regions);
     };
+    let called = region.name();
     let home = development.shared_iam.as_ref().and_then(|iam| iam.home());
     let home_view = home.as_ref().map(|home| home.view());
     let (region, view) = home.as_deref().zip(home_view.as_deref()).unwrap_or((region, view));
@@ -87,6 +88,7 @@ fn identify_caller(
             (Credentials::AccessKey { id, .. } | Credentials::LastingToken { id, .. }, _) => {
                 Some((id.as_str(), None))
             }
+            (Credentials::TimedToken(token), _) => Some((token.access_key_id.as_str(), None)),
             (Credentials::SessionToken { token, .. }, _) => Some(("", Some(token.as_str()))),
             (Credentials::Signature(_) | Credentials::Invalid(_), _) => Some(("", None)),
             (
@@ -100,7 +102,11 @@ fn identify_caller(
             return Ok(believe_caller(request, region, view, unverified, account)?);
         }
     }
-    // The home Region checks the signatures for all Regions of its node.
+    // The home Region checks the tokens and signatures for all Regions of its node.
+    if let Credentials::TimedToken(token) = &request.credentials {
+        let credential = timed_token::verify(token, called, request.arrived_at, region, view)?;
+        return Ok(access_key_caller(view, credential)?);
+    }
     let served = claimed.map(|claimed| claimed.region);
     let served =
         served.filter(|name| development.shared_iam.as_ref().is_some_and(|iam| iam.serves(name)));
@@ -151,6 +157,11 @@ fn verify_credentials(
         }),
         Credentials::LastingToken { id, proof } => {
             verify_access_key(view, id, |key| lasting_token::is_valid(proof, key, region))
+        }
+        Credentials::TimedToken(token) => {
+            let now = request.arrived_at;
+            let credential = timed_token::verify(token, region.name(), now, region, view)?;
+            Ok(access_key_caller(view, credential)?)
         }
         Credentials::SessionToken { token, proof } => {
             verify_session_token(request, region, view, token, proof.as_deref().map(String::as_str))

@@ -21,6 +21,8 @@ pub enum Credentials {
     AccessKey { id: String, secret: Zeroizing<String> },
     /// An access key and a proof of its secret, which only the transit API accepts.
     LastingToken { id: String, proof: Zeroizing<String> },
+    /// An access key and a proof of its secret for one Region and time, which only gRPC accepts.
+    TimedToken(TimedToken),
     /// A session token, and a proof that the caller knows the session's secret access key.
     SessionToken { token: Zeroizing<String>, proof: Option<Zeroizing<String>> },
     /// The token of an OIDC provider, and the ARN of the role to assume with it.
@@ -31,6 +33,14 @@ pub enum Credentials {
     EnrolledCertificate(EnrolledCertificate),
     /// Missing or malformed credentials, with the error that authentication reports.
     Invalid(AuthenticationError),
+}
+
+#[derive(Clone)]
+pub struct TimedToken {
+    pub access_key_id: String,
+    /// When the client made the token, in seconds since 1970.
+    pub time: u64,
+    pub proof: Zeroizing<String>,
 }
 
 /// A certificate whose key the client has proved. It counts while it is enrolled for this KMS key.
@@ -47,6 +57,7 @@ impl Credentials {
         match self {
             Self::AccessKey { .. }
             | Self::LastingToken { .. }
+            | Self::TimedToken(_)
             | Self::SessionToken { .. }
             | Self::OidcToken { .. } => true,
             Self::Signature(_)

@@ -26,6 +26,7 @@ pub mod resource;
 pub mod role_session;
 pub mod sessions;
 pub mod target;
+mod timed_token;
 pub mod token_proof;
 pub mod transit_input;
 pub mod web_identity;

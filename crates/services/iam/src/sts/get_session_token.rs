@@ -1,8 +1,9 @@
 //! GetSessionToken: temporary credentials of a user, or of the root of an account.
 
-use keystead_api::query::{Fault, messages};
+use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
+use keystead_auth::credentials::Credentials;
 use keystead_auth::sessions::SessionHolder;
 use keystead_types::Principal;
 
@@ -29,6 +30,12 @@ impl Operation for sts::GetSessionTokenRequest {
         reject_mfa(serial_number.as_deref(), token_code.as_deref())?;
         if call.caller.session.is_some() {
             return Err(messages::long_term_key_required());
+        }
+        // This call needs no permission, so anybody who captures a token could make it last for hours.
+        if matches!(call.request.credentials, Credentials::TimedToken(_)) {
+            let text = "Cannot call GetSessionToken with a timed token. Compute a timed token for \
+                        each call, or call AssumeRole.";
+            return Err(Fault::new(FaultCode::AccessDenied, text));
         }
         let asked = duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = asked.unwrap_or(DEFAULT_DURATION_SECONDS);

@@ -27,6 +27,12 @@ pub(crate) fn credentials(token: &str) -> Credentials {
         Some((id, proof)) => {
             Credentials::LastingToken { id: id.to_owned(), proof: proof.to_owned().into() }
         }
+        None if bearer_token::is_timed(token) => {
+            Credentials::Invalid(AuthenticationError::unrecognised_client(
+                "A timed token works only over gRPC. `keystead credentials token` prints a token \
+                 for Vault's API.",
+            ))
+        }
         None => match Credentials::from_token(token, None, None) {
             // A session token alone is no secret: each presigned URL has it.
             session @ Credentials::SessionToken { proof: Some(_), .. } => session,
