@@ -8,6 +8,7 @@ use tokio::process::Command;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use crate::access_key::AccessKey;
 use crate::nodes::Nodes;
 use crate::sts::AssumeRoleWithWebIdentityRequest;
 use crate::sts::security_token_service_client::SecurityTokenServiceClient;
@@ -67,7 +68,21 @@ pub enum CredentialsError {
 
 /// An interceptor that adds the current bearer token to each call.
 #[derive(Clone)]
-pub struct Bearer(Arc<RwLock<TokenMetadata>>);
+pub struct Bearer(TokenSource);
+
+#[derive(Clone)]
+enum TokenSource {
+    /// A task replaces the token before it expires.
+    Renewed(Arc<RwLock<TokenMetadata>>),
+    /// Each call gets a new timed token.
+    Computed(Arc<AccessKey>),
+}
+
+impl Bearer {
+    pub(super) fn of_access_key(access_key: AccessKey) -> Self {
+        Self(TokenSource::Computed(Arc::new(access_key)))
+    }
+}
 
 impl std::fmt::Debug for Bearer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -77,7 +92,17 @@ impl std::fmt::Debug for Bearer {
 
 impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).add_to(request.metadata_mut());
+        let metadata = request.metadata_mut();
+        match &self.0 {
+            TokenSource::Renewed(token) => {
+                token.read().unwrap_or_else(PoisonError::into_inner).add_to(metadata);
+            }
+            TokenSource::Computed(access_key) => {
+                let malformed = "the id of the access key has characters that no id has";
+                let token = TokenMetadata::new(&access_key.timed_token(SystemTime::now()));
+                token.map_err(|_| Status::unauthenticated(malformed))?.add_to(metadata);
+            }
+        }
         Ok(request)
     }
 }
@@ -89,8 +114,8 @@ impl Credentials {
         mut sts: SecurityTokenServiceClient<Nodes>,
     ) -> Result<Bearer, CredentialsError> {
         let (token, mut renew_after) = self.get(&mut sts).await?;
-        let bearer = Bearer(Arc::new(RwLock::new(token)));
-        let used = Arc::downgrade(&bearer.0);
+        let shared = Arc::new(RwLock::new(token));
+        let used = Arc::downgrade(&shared);
         #[expect(clippy::disallowed_methods, reason = "this runs in other programs")]
         tokio::spawn(async move {
             while let Some(pause) = renew_after {
@@ -106,7 +131,7 @@ impl Credentials {
                 };
             }
         });
-        Ok(bearer)
+        Ok(Bearer(TokenSource::Renewed(shared)))
     }
 
     /// Gets a token. Also returns the time after which it must be renewed.

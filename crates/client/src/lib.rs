@@ -3,10 +3,12 @@
 //! A [`Connection`] connects to all nodes of a Region. Clones of a client share the connections.
 #![warn(missing_docs)]
 
+mod access_key;
 mod credentials;
 mod nodes;
 mod token;
 
+pub use access_key::AccessKey;
 pub use credentials::{Credentials, CredentialsError};
 pub use token::bearer_token;
 pub use tonic;
@@ -43,6 +45,8 @@ pub type Batches = BatchServiceClient<InterceptedService<Nodes, Bearer>>;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
+/// A node that does not answer a ping within this time counts as failed.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connections to the nodes of a Region.
 #[derive(Debug, Clone)]
@@ -68,7 +72,8 @@ impl Connection {
             let endpoint = Endpoint::from_shared(url.as_ref().to_owned())?
                 .connect_timeout(CONNECT_TIMEOUT)
                 .http2_keep_alive_interval(KEEP_ALIVE)
-                .tls_config(tls.clone())?;
+                .keep_alive_timeout(PING_TIMEOUT)
+                .tls_config(tls.clone().timeout(CONNECT_TIMEOUT))?;
             Ok(endpoint.connect_lazy())
         });
         Ok(Self(Nodes::new(channels.collect::<Result<_, _>>()?)))
@@ -90,6 +95,20 @@ impl Connection {
     pub async fn batches(&self, credentials: Credentials) -> Result<Batches, CredentialsError> {
         let bearer = credentials.start(self.sts()).await?;
         Ok(BatchServiceClient::with_interceptor(self.0.clone(), bearer))
+    }
+
+    /// Returns a KMS client that computes a timed token from the access key for each call. Nodes of
+    /// release 0.6.0 and earlier refuse such tokens.
+    #[must_use]
+    pub fn kms_with_access_key(&self, access_key: AccessKey) -> Kms {
+        let bearer = Bearer::of_access_key(access_key);
+        KeyManagementServiceClient::with_interceptor(self.0.clone(), bearer)
+    }
+
+    /// Like [`Self::kms_with_access_key`], for batches.
+    #[must_use]
+    pub fn batches_with_access_key(&self, access_key: AccessKey) -> Batches {
+        BatchServiceClient::with_interceptor(self.0.clone(), Bearer::of_access_key(access_key))
     }
 
     /// Returns an STS client without credentials, which suffices for `AssumeRoleWithWebIdentity`.

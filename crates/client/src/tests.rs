@@ -1,12 +1,13 @@
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 use tonic::service::Interceptor;
 
 use crate::nodes::Nodes;
-use crate::{Connection, Credentials, CredentialsError, bearer_token};
+use crate::{AccessKey, Connection, Credentials, CredentialsError, bearer_token};
 
 fn without_nodes() -> Connection {
     Connection(Nodes::new(Vec::new()))
@@ -22,6 +23,15 @@ fn a_bearer_token_has_the_proof_that_the_manual_computes_in_python() {
     assert_eq!(
         bearer_token("session", "secret"),
         "session~0882ddfefaab2fa4e1214002c136f07c24c725ad3f703bde898f759a8c774365"
+    );
+}
+
+#[test]
+fn a_timed_token_has_the_proof_that_python_computes() {
+    let access_key = AccessKey::new("AKIAEXAMPLE", "secret", "eu-central-1");
+    assert_eq!(
+        access_key.timed_token(SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000)),
+        "kt.AKIAEXAMPLE.1800000000.6c439a2cacf2fe108cd6fce3b02d3608b39d9502d16259d4f9e95434ddaeea8e"
     );
 }
 
@@ -61,7 +71,8 @@ async fn the_error_for_a_missing_token_file_has_its_path() {
 async fn debug_shows_no_token() {
     let credentials = Credentials::Token("sesame~sesame".into());
     let bearer = credentials.clone().start(without_nodes().sts()).await.unwrap();
-    let shown = format!("{credentials:?} {bearer:?}");
+    let access_key = AccessKey::new("sesame", "sesame", "eu-central-1");
+    let shown = format!("{credentials:?} {bearer:?} {access_key:?}");
     assert!(!shown.contains("sesame"), "{shown}");
 }
 

@@ -7,19 +7,20 @@ use tonic::metadata::errors::InvalidMetadataValue;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 const SEPARATOR: char = '~';
-const MESSAGE: &[u8] = b"keystead bearer token";
+const MESSAGE: &str = "keystead bearer token";
 const PROOF_METADATA: &str = "keystead-token-proof";
 
 /// Builds the bearer token for [`Credentials::Token`](crate::Credentials) from STS credentials.
 #[must_use]
 pub fn bearer_token(session_token: &str, secret_access_key: &str) -> String {
-    format!("{session_token}{SEPARATOR}{}", proof(secret_access_key))
+    format!("{session_token}{SEPARATOR}{}", hmac_hex(secret_access_key, MESSAGE))
 }
 
-fn proof(secret: &str) -> String {
+/// Returns HMAC-SHA-256 in hexadecimal.
+pub(crate) fn hmac_hex(secret: &str, message: &str) -> String {
     let mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes());
     let mac = mac.expect("invariant: HMAC takes keys of any length");
-    hex::encode(mac.chain_update(MESSAGE).finalize().into_bytes())
+    hex::encode(mac.chain_update(message).finalize().into_bytes())
 }
 
 /// A bearer token as gRPC metadata. The proof is a separate header, which Keystead < 0.3 ignores.
