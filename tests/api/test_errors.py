@@ -73,6 +73,12 @@ class TestCiphertext:
             with refused("InvalidCiphertextException", EMPTY):
                 kms.decrypt(CiphertextBlob=blob[:length], EncryptionContext={"a": "1"})
 
+    def test_a_ciphertext_of_aws_kms(self, kms, key):
+        of_aws = bytes([1, 2, 2, 0, 0x78]) + os.urandom(150)
+        for named in {}, {"KeyId": key["KeyId"]}:
+            with pytest.raises(kms.exceptions.InvalidCiphertextException, match="with AWS KMS"):
+                kms.decrypt(CiphertextBlob=of_aws, **named)
+
     def test_longer(self, kms, blob):
         with refused("InvalidCiphertextException", EMPTY):
             kms.decrypt(CiphertextBlob=blob + b"\0", EncryptionContext={"a": "1"})

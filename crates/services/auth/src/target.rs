@@ -10,6 +10,20 @@ use keystead_types::{EncryptionAlgorithm, KeyId};
 
 use crate::condition_values::ConditionValues;
 
+/// Returns the error for bytes that are no symmetric ciphertext of Keystead. As in AWS, it has no text,
+/// unless the bytes begin like a ciphertext of AWS KMS.
+pub fn malformed_ciphertext(blob: &[u8]) -> Error {
+    let code = ErrorCode::InvalidCiphertextException;
+    match blob {
+        [1, 1 | 2, 1..=3, 0, 0x78, ..] => Error::new(
+            code,
+            "This ciphertext seems to come from AWS KMS, and Keystead has none of its key material, \
+             also after `keystead migrate`. Decrypt it with AWS KMS, and encrypt it here.",
+        ),
+        _ => Error::without_message(code),
+    }
+}
+
 /// A resource that has not been looked up yet, with the action and condition keys to authorise.
 #[derive(Debug, Clone)]
 pub struct Target<'a> {
@@ -77,8 +91,7 @@ impl<'a> Target<'a> {
         match (reference, blob) {
             (Some(reference), _) => Ok(Self::key_or_alias(reference, action)),
             (None, Some(blob)) => {
-                let parsed = ParsedBlob::parse(blob)
-                    .map_err(|_| Error::without_message(ErrorCode::InvalidCiphertextException))?;
+                let parsed = ParsedBlob::parse(blob).map_err(|_| malformed_ciphertext(blob))?;
                 Ok(Self::new(TargetName::Ciphertext(parsed.key_id()), action))
             }
             (None, None) if member == "keyId" => {

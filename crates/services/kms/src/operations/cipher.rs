@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_auth::target::malformed_ciphertext;
 use keystead_crypto::blob::ParsedBlob;
 use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::material::KeyMaterial;
@@ -90,7 +91,7 @@ impl EncryptionScheme {
             }
             // AWS parses the ciphertext before it compares the algorithm with the key spec.
             Err(_) if key.usage == KeyUsage::EncryptDecrypt => {
-                Err(Error::without_message(ErrorCode::InvalidCiphertextException))
+                Err(malformed_ciphertext(ciphertext))
             }
             // A later check reports the wrong key usage, which is a clearer error.
             Err(_) => Ok(()),
