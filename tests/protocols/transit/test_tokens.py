@@ -1,5 +1,6 @@
 """Tokens can be created, renewed and revoked, and a child has no more rights than its parent."""
 
+import datetime
 import json
 import subprocess
 import time
@@ -8,7 +9,7 @@ import pytest
 from protocols.transit.sign_in import FOR_CERTIFICATES, FOR_TOKENS, ISSUER, new_role
 from support.audit_trail import in_file, keystead
 from support.cluster import running
-from support.node import ACCOUNT, binary, eventually
+from support.node import ACCOUNT, Server, binary, eventually
 from support.people import iam_of, new_user
 from support.policies import allow, deny, policy
 from support.vault_api import Vault, lasting_token
@@ -160,6 +161,26 @@ def test_tokens_outlast_a_restart_and_end_at_the_configured_limit():
         data = Vault(cluster.nodes[0].endpoint, kept.token, cluster.nodes[0].authority).read(SELF)
         assert (data["display_name"], data["meta"]) == ("token-ci", {"job": "7"})
         assert data["creation_ttl"] == 7200 and abs(data["creation_time"] - time.time()) < 600
+
+
+def test_a_setting_lengthens_the_first_lease_of_approle(clock):
+    settings = {"transit": {"account": ACCOUNT, "approle_lease": "7d"}}
+    with running(settings, {"KEYSTEAD_TEST_CLOCK": str(clock.file)}, size=1) as cluster:
+        user, top = as_user(cluster.nodes[0])
+        role_id, secret_id = user.access_key
+        login = top.auth("approle/login", role_id=role_id, secret_id=secret_id)
+        assert login["lease_duration"] == 7 * 86_400
+        kafka = top.with_token(login["client_token"])
+        clock.set(datetime.timedelta(days=6))
+        assert kafka.status(RANDOM) == 200
+        clock.set(datetime.timedelta(days=7, seconds=1))
+        assert kafka.status(RANDOM) == 403
+
+
+def test_the_lease_of_approle_cannot_exceed_the_longest_lifetime(tmp_path):
+    server = Server(tmp_path, {"transit": {"account": ACCOUNT, "approle_lease": "33d"}})
+    refusal = server.configure().run("server").stderr
+    assert "transit.approle_lease must be from 1s to transit.max_token_lifetime" in refusal
 
 
 @pytest.mark.parametrize("cause", ["tags", "the time"])

@@ -11,6 +11,8 @@ use crate::fields::shortened;
 const DEFAULT_MOUNT: &str = "transit";
 /// Vault has the same default.
 const DEFAULT_MAX_TOKEN_SECONDS: u64 = 32 * 86_400;
+/// The session behind a login with AppRole lasts so long, and by default so does its first lease.
+pub(crate) const APPROLE_SESSION_SECONDS: u64 = 3600;
 const TOKEN_SECONDS: std::ops::RangeInclusive<u64> = 1..=3650 * 86_400;
 /// Vault uses the first two as paths, and aliases that begin with the others have a meaning.
 const RESERVED: [&str; 4] = ["auth", "sys", "aws", "well-known"];
@@ -23,6 +25,8 @@ pub struct Mounts {
     pub(crate) names: Vec<String>,
     /// No renewal makes a token last longer after its creation.
     pub(crate) max_token_seconds: u64,
+    /// The first lease of a login with AppRole, unless it ends with the session.
+    pub(crate) approle_lease_seconds: Option<u64>,
     pub(crate) earlier: EarlierBehaviour,
 }
 
@@ -31,7 +35,8 @@ impl Mounts {
     pub fn of_account(account: AccountId) -> Self {
         let names = vec![DEFAULT_MOUNT.to_owned()];
         let earlier = EarlierBehaviour::default();
-        Self { account, names, max_token_seconds: DEFAULT_MAX_TOKEN_SECONDS, earlier }
+        let max_token_seconds = DEFAULT_MAX_TOKEN_SECONDS;
+        Self { account, names, max_token_seconds, approle_lease_seconds: None, earlier }
     }
 
     pub fn with_earlier_behaviour(self, earlier: EarlierBehaviour) -> Self {
@@ -49,6 +54,17 @@ impl Mounts {
     pub fn with_max_token_lifetime(self, lifetime: Duration) -> Option<Self> {
         let max_token_seconds = lifetime.as_secs();
         TOKEN_SECONDS.contains(&max_token_seconds).then_some(Self { max_token_seconds, ..self })
+    }
+
+    /// Returns `None` unless the lease is the default, or from a second to the longest lifetime.
+    pub fn with_approle_lease(self, lease: Duration) -> Option<Self> {
+        match lease.as_secs() {
+            APPROLE_SESSION_SECONDS => Some(Self { approle_lease_seconds: None, ..self }),
+            seconds if (1..=self.max_token_seconds).contains(&seconds) => {
+                Some(Self { approle_lease_seconds: Some(seconds), ..self })
+            }
+            _ => None,
+        }
     }
 
     pub fn account(&self) -> AccountId {

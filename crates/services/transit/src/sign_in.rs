@@ -17,9 +17,8 @@ use serde_json::Value;
 use crate::call::{Call, Output};
 use crate::fault::Fault;
 use crate::fields::Fields;
+use crate::mounts::APPROLE_SESSION_SECONDS;
 use crate::{parameters, tokens};
-
-const ACCESS_KEY_SESSION_SECONDS: u64 = 3600;
 
 /// A call of STS.
 pub(crate) struct Login {
@@ -69,12 +68,14 @@ pub(crate) async fn log_in(call: &Call<'_>, method: Method, path: &str) -> Resul
         Method::Credentials(login) => *login,
     };
     let used_certificate = matches!(login.credentials, Some(Credentials::Certificate(_)));
+    let used_approle = matches!(login.credentials, Some(Credentials::AccessKey { .. }));
+    let lease_seconds = call.services.mounts.approle_lease_seconds.filter(|_| used_approle);
     let reply = invoke(call, login).await?;
     let text = |name| reply["Credentials"][name].as_str().ok_or_else(messages::internal);
     let (session_token, secret) = (text("SessionToken")?, text("SecretAccessKey")?);
     let bearer_token = &bearer_token::of_session(session_token, secret);
-    tokens::login::issue(call, tokens::login::Login { path, used_certificate, view, bearer_token })
-        .await
+    let login = tokens::login::Login { path, used_certificate, lease_seconds, view, bearer_token };
+    tokens::login::issue(call, login).await
 }
 
 fn read_jwt(token: String, given: parameters::JwtLogin) -> Result<Method, Fault> {
@@ -106,7 +107,7 @@ fn with_access_key(id: &str, given: parameters::AppRoleLogin) -> Result<Login, F
     let secret = given.secret_id.word()?.ok_or_else(|| Fault::invalid("missing secret_id"))?;
     // Clients read both from files, which may end with a line end.
     let (id, secret) = (id.trim().to_owned(), secret.trim().to_owned().into());
-    Ok(of_user(Credentials::AccessKey { id, secret }, ACCESS_KEY_SESSION_SECONDS))
+    Ok(of_user(Credentials::AccessKey { id, secret }, APPROLE_SESSION_SECONDS))
 }
 
 /// The method cert.

@@ -113,6 +113,8 @@ declare! {
             "list of the paths below /v1/ at which it is served");
         TRANSIT_MAX_TOKEN_LIFETIME = ("transit", "max_token_lifetime", Duration, Value("32d"), Adopted,
             "time after which no renewal extends a token");
+        TRANSIT_APPROLE_LEASE = ("transit", "approle_lease", Duration, Value("1h"), Adopted,
+            "first lease of a login with AppRole, for clients that never renew");
         TRANSIT_NARROW_PERMISSIONS = ("transit", "narrow_permissions", Flag, Value("false"), Adopted,
             "refuse the uses of transit that 0.5.0 added to existing permissions");
         TRANSIT_DECRYPT_REPEATED_NAMES = ("transit", "decrypt_repeated_names", Flag, Value("false"), Compared,

@@ -28,6 +28,8 @@ const NOT_STORED: &str = "The token could not be stored, so a renewal adds no ti
 pub(crate) struct Login<'a> {
     pub path: &'a str,
     pub used_certificate: bool,
+    /// The first lease, unless it ends with the session. Outside Vault's API, it adds no time.
+    pub lease_seconds: Option<u64>,
     /// A View from before the call of STS. A change of the trust policy during that call then
     /// counts as a later one.
     pub view: &'a View,
@@ -66,7 +68,9 @@ async fn store_token(call: &Call<'_>, login: &Login<'_>) -> Result<Output, Fault
         if let Some(end) = context.certificate_expires_at.filter(|_| login.used_certificate) {
             latest = latest.min(end);
         }
-        let (expires, base) = (session.expires_at.min(latest), record_of(caller, &session, now));
+        let lease_end = login.lease_seconds.map(|seconds| session.issued_at.plus(seconds * 1000));
+        let expires = lease_end.unwrap_or(session.expires_at).min(latest);
+        let base = record_of(caller, &session, now);
         let provider_id =
             session.oidc_provider.as_ref().map(|one| one.id.to_string()).unwrap_or_default();
         let grounds = TokenLogin {
