@@ -78,13 +78,17 @@ class Vault:
             ca_certs=authority, retries=False, timeout=TIMEOUT_SECONDS, **tls
         )
 
-    def send(self, method, path, body=None, **headers):
-        """Returns the status and the JSON of the reply. A path with a slash first is below /v1."""
+    def request(self, method, path, body=None, **headers):
+        """Returns the reply. A path with a slash first is below /v1."""
         url = f"{self.address}/v1{path if path.startswith('/') else f'/transit/{path}'}"
         data = body if body is None or isinstance(body, bytes) else json.dumps(body)
-        reply = self.pool.request(
+        return self.pool.request(
             method, url, body=data, headers={"X-Vault-Token": self.token} | headers
         )
+
+    def send(self, method, path, body=None, **headers):
+        """Returns the status and the JSON of the reply."""
+        reply = self.request(method, path, body, **headers)
         return reply.status, json.loads(reply.data or "null")
 
     def write(self, path, **body):

@@ -141,7 +141,16 @@ def test_a_value_that_is_too_large_raises(manager):
     assert manager.list(CONTEXT) == []
 
 
-@pytest.mark.parametrize("line", ["kv_path = my keys", "kv_path = schlüssel", "namespace = cloud"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "kv_path = my keys",
+        "kv_path = schlüssel",
+        "namespace = cloud",
+        "kv_mountpoint = secret",
+        "kv_version = 1",
+    ],
+)
 def test_a_wrong_setting_raises(reader, tmp_path, line):
     manager = new_manager(tmp_path, f"{reader.follow(RECIPE)}{line}\n")
     with pytest.raises(REFUSALS):

@@ -45,8 +45,8 @@ def test_versions_are_kept_and_listed(cluster, node):
     assert tuning["options"] == tuning["data"]["options"] == {"version": "2"}
     with pytest.raises(exceptions.InvalidRequest, match="check-and-set"):
         mount.write(node, "1", "c", cas=1)
-    with pytest.raises(exceptions.InvalidRequest, match="only for keys"):
-        mount.write(node, "1", "c" * 4096)
+    with pytest.raises(exceptions.VaultError, match="only for keys"):
+        mount.write(node, "1", "c" * 16_384)
     done(node, "stored-key", "destroy", mount.alias, "1?version=2", "--yes")
     for path, version in ("1", 2), ("1", None), ("1", 3), ("2", None):
         with pytest.raises(exceptions.InvalidPath):
@@ -121,7 +121,7 @@ def test_hiding_and_importing_need_their_own_actions(cluster, node):
     other = Vault(node.endpoint, lasting_token(node, user), node.authority)
     data = f"/{mount.name}/data/1"
     assert other.send("DELETE", data)[0] == 403
-    assert other.with_token(mount.token).send("DELETE", f"{data}?version=7")[0] == 400
+    assert other.with_token(mount.token).send("DELETE", f"{data}?version=7")[0] == 412
     assert other.with_token(mount.token).send("DELETE", data)[0] == 204
     [hidden] = stored_keys(node, mount.alias)
     assert (hidden["State"], hidden["RestorableUntil"]) == ("Hidden", None)
@@ -132,6 +132,30 @@ def test_hiding_and_importing_need_their_own_actions(cluster, node):
     assert "kms:HideStoredKey" in other.error(f"/{mount.name}/undelete/1", versions=[1])
     version = {"version": 9, "created_time": "2020-01-01T00:00:00Z", "destroyed": True}
     assert "kms:ImportKvVersion" in other.error(f"/{mount.name}/migration/2", **version)
+
+
+def test_a_deletion_with_metadata_needs_its_option_and_can_be_undone(cluster, node):
+    def delete(mount):
+        mount.client(node).secrets.kv.v2.delete_metadata_and_all_versions("1", mount.name)
+
+    plain, mount, other = Mount(node), Mount(node, "--allow-destroy"), cluster.nodes[1]
+    plain.write(node, "1", "a")
+    with pytest.raises(exceptions.Forbidden, match="kms:DestroyStoredKey"):
+        delete(plain)
+    assert plain.read(node, "1") == "a"
+    assert [mount.write(node, "1", value) for value in "ab"] == [1, 2]
+    delete(mount)
+    assert {key["State"] for key in stored_keys(node, mount.alias)} == {"Destroyed"}
+    with pytest.raises(exceptions.InvalidPath):
+        mount.read(other, "1")
+    done(node, "stored-key", "restore", mount.alias, "1?version=2")
+    assert mount.read(other, "1") == "b"
+    with pytest.raises(exceptions.InvalidRequest, match="check-and-set"):
+        mount.write(node, "1", "c", cas=0)
+    delete(mount)
+    assert mount.write(other, "1", "c", cas=0) == 3
+    done(node, "stored-key", "restore", mount.alias, "1?version=1")
+    assert [mount.read(other, "1", version) for version in (None, 1)] == ["c", "a"]
 
 
 def test_a_refused_enrolment_creates_nothing(node):

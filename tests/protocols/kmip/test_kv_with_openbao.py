@@ -1,22 +1,16 @@
-"""A KV mount answers as that of the real OpenBao does, and takes its versions over."""
+"""A KV mount takes over the versions in a mount of the real OpenBao."""
 
 import http.server
 import json
-import os
-import random
-import re
 import threading
-import uuid
 
+import hvac
 import pytest
-from protocols.kmip.kmip_site import enrol_mount, run, site, stored_keys
+from protocols.kmip.kmip_site import run, site, stored_keys
 from protocols.kmip.kv_clients import MongoDbVault, MySqlKeyring, PgTdeKeyring
+from protocols.kmip.kv_pair import Pair, comparable
 from support.audit_trail import output
-from support.vault_api import Vault, enable_kv, openbao
-
-TIME = re.compile(r"(\d{4}-\d\d-\d\dT[\d:]{8})(\.\d+)?Z")
-# OpenBao has these for writes of metadata, which Keystead refuses.
-ONLY_OF_OPENBAO = {"metadata_cas_required", "current_metadata_version"}
+from support.vault_api import openbao
 
 
 @pytest.fixture(scope="module")
@@ -31,62 +25,15 @@ def bao(tmp_path_factory):
         yield vault
 
 
-class Pair:
-    """A mount of one name on both servers."""
-
-    def __init__(self, node, bao):
-        self.node, self.bao, self.name = node, bao, f"db-{uuid.uuid4().hex}"
-        self.ours = Vault(node.endpoint, enrol_mount(node, self.name), node.authority)
-        enable_kv(bao, self.name)
-
-    def write_there(self, route, **body):
-        self.bao.write(f"/{self.name}/{route}", **body)
-
-    def read_here(self, route):
-        return self.ours.read(f"/{self.name}/{route}")
-
-    def migrate(self, *more):
-        source = f"--from={self.bao.address}", f"--from-kv={self.name}"
-        return run(self.node, "migrate", *source, *more, VAULT_TOKEN=self.bao.token)
-
-    def compare(self, method, route, body=None):
-        def answer(vault):
-            status, reply = vault.send(method, f"/{self.name}/{route}", body)
-            return status, comparable((reply or {}).get("data"), "TIME")
-
-        assert answer(self.ours) == answer(self.bao), (method, route, body)
-
-
-def comparable(value, time):
-    if isinstance(value, dict):
-        return {name: comparable(value[name], time) for name in value.keys() - ONLY_OF_OPENBAO}
-    return TIME.sub(time, value) if isinstance(value, str) else value
-
-
 @pytest.fixture
 def pair(node, bao):
     return Pair(node, bao)
 
 
-def test_generated_requests_get_the_answers_of_openbao(pair):
-    draw = random.Random(os.environ.get("KEYSTEAD_SEED", "1"))
+def test_the_settings_are_described_as_in_openbao(pair):
     pair.write_there("config", max_versions=10_000)
-    for number in range(200):
-        path, version = draw.choice(["a", "b/c+d==", "b/e/f"]), draw.randint(1, 6)
-        versions = draw.choice([[version], [version, 2], [str(version)], version, []])
-        requests = [
-            ("POST", f"data/{path}", {"data": {"n": number}}),
-            ("POST", f"data/{path}", {"data": {"n": number}, "options": {"cas": version - 1}}),
-            ("GET", f"data/{path}"),
-            ("GET", f"data/{path}?version={version}"),
-            ("DELETE", f"data/{path}"),
-            ("POST", f"delete/{path}", {"versions": versions}),
-            ("POST", f"undelete/{path}", {"versions": versions}),
-            ("GET", f"metadata/{path}"),
-            ("GET", f"metadata{draw.choice(['', '/', '/b', '/b/', '/a'])}?list=true"),
-        ]
-        pair.compare(*draw.choice(requests))
-    pair.compare("GET", "config")
+    theirs = pair.bao.read(f"/{pair.name}/config")
+    assert pair.read_here("config") == comparable(theirs, "")
     assert pair.ours.send("GET", "/sys/init") == pair.bao.send("GET", "/sys/init")
     assert pair.ours.status("/sys/init") == 404
 
@@ -131,7 +78,8 @@ def test_pruned_deleted_and_destroyed_versions_keep_their_numbers(pair):
     assert (metadata["oldest_version"], metadata["current_version"]) == (3, 6)
     assert metadata["versions"]["5"] == comparable(before["versions"]["5"], r"\1Z")
 
-    assert "undelete it there" in pair.ours.error(f"/{pair.name}/undelete/a/key", versions=[4])
+    status, reply = pair.ours.send("POST", f"/{pair.name}/undelete/a/key", {"versions": [4]})
+    assert status == 412 and "undelete it there" in reply["errors"][0]
     assert pair.ours.write(f"/{pair.name}/data/a/key", data={"n": 7})["version"] == 7
     pair.write_there("undelete/a/key", versions=[4])
     assert "copied  a/key" in output(pair.migrate("--yes"))
@@ -139,16 +87,28 @@ def test_pruned_deleted_and_destroyed_versions_keep_their_numbers(pair):
         assert pair.read_here(f"data/a/key?version={number}")["data"] == {"n": number}
 
 
+def test_large_values_and_paths_with_escapes_move(pair):
+    values = {"large": "k" * 16_000, "tenants/ann@example.com": "a", "<b>/`c`": "b"}
+    theirs = hvac.Client(pair.bao.address, pair.bao.token).secrets.kv.v2
+    ours = hvac.Client(pair.node.endpoint, pair.ours.token, verify=pair.node.authority)
+    for path, value in values.items():
+        theirs.create_or_update_secret(path, {"key": value}, mount_point=pair.name)
+    output(pair.migrate("--yes"))
+    for path, value in values.items():
+        version = ours.secrets.kv.v2.read_secret_version(path, None, pair.name, True)
+        assert version["data"]["data"] == {"key": value}
+
+
 def test_a_path_that_cannot_move_changes_nothing_and_stops_no_other(pair):
     pair.write_there("metadata/pruned", max_versions=1)
     for path in ["taken", "pruned", "with%20space", "works"] * 2:
         pair.write_there(f"data/{path}", data={"from": "there"})
-    pair.write_there("data/large", data={"key": "k" * 5000})
+    pair.write_there("data/large", data={"key": "k" * 17_000})
     for path in "taken", "pruned":
         pair.ours.write(f"/{pair.name}/data/{path}", data={"from": "here"})
     moved = pair.migrate("--yes")
     assert moved.returncode == 1 and "4 of 5 paths" in moved.stderr
-    for cause in "another version 1", "no longer be the latest", "without spaces", "4096 bytes":
+    for cause in "another version 1", "no longer be the latest", "without spaces", "16384 bytes":
         assert cause in moved.stdout
     for path, origin in ("taken", "here"), ("pruned", "here"), ("works", "there"):
         assert pair.read_here(f"data/{path}")["data"] == {"from": origin}

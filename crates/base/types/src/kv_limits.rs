@@ -1,11 +1,9 @@
 //! What fits into a KV mount.
 
 const MAX_PATH_BYTES: usize = 200;
-/// The size of the JSON of one version.
-pub const MAX_DATA_BYTES: usize = 4096;
 pub const MAX_VERSIONS: usize = 10_000;
 
-/// A valid path needs no escapes in a URL.
+/// Checks a path without the escapes that it has in a URL.
 pub fn check_path(path: &str) -> Result<(), String> {
     let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && !b"%?#".contains(&byte));
     if !is_plain

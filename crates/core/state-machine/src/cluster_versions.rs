@@ -78,6 +78,10 @@ pub const STORED_KEYS_VERSION: u32 = 12;
 pub const REMOVED_KMIP_CLIENTS_VERSION: u32 = 14;
 /// From this cluster version, a version in KV can be hidden or imported, and keeps its number.
 pub const KV_DETAILS_VERSION: u32 = 13;
+/// From this cluster version, a path in KV can be deleted with its metadata.
+pub const KV_DELETION_VERSION: u32 = 14;
+/// From this cluster version, every member can read a certificate among the objects of KMIP.
+pub const KMIP_CERTIFICATES_VERSION: u32 = 14;
 /// From this cluster version, a salvage leaves each name of a stored key with one meaning.
 pub const SALVAGED_NAMES_VERSION: u32 = 13;
 /// From this cluster version, the state records the members' machines and settings.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_types::KeyId;
 use prost::Message;
 
-pub use crate::cluster_versions::KV_DETAILS_VERSION;
+pub use crate::cluster_versions::{KV_DELETION_VERSION, KV_DETAILS_VERSION};
 use crate::proto::{KvDetails, StoredKeyProtocol, StoredKeyRecord};
 use crate::stored_keys::StoredKeys;
 
@@ -30,6 +30,21 @@ impl StoredKeyRecord {
         match self.protocol() {
             StoredKeyProtocol::Kv => KvDetails::decode(&self.details[..]).unwrap_or_default(),
             _ => KvDetails::default(),
+        }
+    }
+
+    /// Whether this version was deleted with the metadata of its path, and nobody has restored it.
+    pub fn is_of_deleted_kv_path(&self) -> bool {
+        self.is_destroyed() && self.kv_details().is_of_deleted_path
+    }
+
+    /// Returns the details for the restored stored key. A later destruction deletes no path.
+    pub fn details_when_restored(&self) -> Vec<u8> {
+        let details = self.kv_details();
+        if details.is_of_deleted_path {
+            KvDetails { is_of_deleted_path: false, ..details }.to_bytes()
+        } else {
+            self.details.clone()
         }
     }
 

@@ -18,8 +18,14 @@ const NEWEST: Age = (Reverse((u64::MAX, u64::MAX)), [0; 16]);
 const OLDEST: Age = (Reverse((0, 0)), [u8::MAX; 16]);
 
 /// PyKMIP gives one of these to every object that it registers, unless its caller sets a name.
-const DEFAULT_NAMES: [&str; 5] =
-    ["Symmetric Key", "Public Key", "Private Key", "Secret Data", "Opaque Object"];
+const DEFAULT_NAMES: [&str; 6] = [
+    "Symmetric Key",
+    "Public Key",
+    "Private Key",
+    "Secret Data",
+    "Opaque Object",
+    "X.509 Certificate",
+];
 
 /// Whether unrelated objects of KMIP may have this name. An empty name stands for none.
 pub fn may_share_name(name: &str) -> bool {

@@ -212,7 +212,10 @@ impl StoredKeysApi<'_> {
                         "The stored key is erased. Only an earlier backup may have it.",
                     ));
                 }
-                let update = StoredKeyUpdate { is_destroyed, ..update_of(record) };
+                let mut update = StoredKeyUpdate { is_destroyed, ..update_of(record) };
+                if !is_destroyed {
+                    update.details = record.details_when_restored();
+                }
                 let updated =
                     Vec::from_iter((record.is_destroyed() != is_destroyed).then_some(update));
                 let mut holders = record.names.iter().flat_map(|name| {

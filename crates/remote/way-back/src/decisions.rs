@@ -32,6 +32,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
     (&["SetMinimumVersions"], Writes(keys::set_minimum_versions)),
     (&["TagResource"], Writes(keys::tag)),
     (&["UntagResource"], Writes(keys::untag)),
+    // Each key that these change has a record of TagResource or UntagResource.
+    (&["TagResources", "UntagResources"], Harmless),
     (&["CreateGrant"], Writes(keys::create_grant)),
     (&["RevokeGrant", "RetireGrant"], Writes(keys::end_grant)),
     (&["CreateAlias", "UpdateAlias", "DeleteAlias"], Writes(keys::change_alias)),
@@ -53,6 +55,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
 
     // Stored keys, and the transit API
     (&["DestroyStoredKey", "Destroy"], Writes(keys::destroy_stored_key)),
+    (&["DestroyKvVersions"], Writes(keys::destroy_kv_versions)),
+    (&["DeleteKvMetadata"], Harmless),
     (&["RestoreStoredKey"], Writes(keys::restore_stored_key)),
     (&["Create", "CreateKeyPair", "Register", "ReKey", "ImportStoredKey", "WriteKvVersion", "ImportKvVersion"], NoCommand(
         "The intruder may know this stored key. It stays, because a client may have encrypted data with it. Let the client change to a new key, and then use `keystead stored-key destroy`.")),

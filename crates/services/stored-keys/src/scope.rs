@@ -95,6 +95,11 @@ impl<'a> Scope<'a> {
         self.context.now(&self.services.region.view())
     }
 
+    /// Returns the node's own View, without a check of the caller. It may lack the latest changes.
+    pub fn own_view(&self) -> Arc<View> {
+        self.services.region.view()
+    }
+
     /// Authorises a step, and answers it from a View that has every acknowledged change.
     pub async fn read<T: Send, F: ServiceError>(
         &self,
@@ -131,7 +136,8 @@ impl<'a> Scope<'a> {
             self.check_quota(view, &change)?;
             // A change that concerns further stored keys needs the permissions for each.
             let added = change.added.iter().map(|one| (action::CREATE, &one.id));
-            let update = if step.action == action::HIDE { action::HIDE } else { action::UPDATE };
+            let has_own_action = [action::HIDE, action::DESTROY].contains(&step.action);
+            let update = if has_own_action { step.action } else { action::UPDATE };
             let updated = change.updated.iter().map(|one| (update, &one.id));
             let others = Vec::from_iter(added.chain(updated).filter(|(_, id)| *id != step.id));
             for (action, id) in &others {

@@ -12,15 +12,22 @@ pub(crate) struct Fault {
     pub message: String,
     /// Set if an operation of KMS has failed, and so the audit trail has the error.
     pub code: Option<ErrorCode>,
+    /// Set if Vault refuses the request too, so that a write of KV keeps this status.
+    pub is_as_in_vault: bool,
 }
 
 impl Fault {
     pub fn new(status: u16, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), code: None }
+        Self { status, message: message.into(), code: None, is_as_in_vault: false }
     }
 
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(400, message)
+    }
+
+    #[must_use]
+    pub fn like_vault(self) -> Self {
+        Self { is_as_in_vault: true, ..self }
     }
 
     /// Returns the error that the audit trail records for a refused input.
@@ -57,7 +64,7 @@ impl From<Error> for Fault {
             ErrorCode::ThrottlingException => (429, cause.to_owned()),
             _ => (error.http_status(), cause.to_owned()),
         };
-        Self { status, message, code: Some(error.code()) }
+        Self { status, message, code: Some(error.code()), is_as_in_vault: false }
     }
 }
 

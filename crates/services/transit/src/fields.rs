@@ -166,6 +166,10 @@ impl Field {
         self.name
     }
 
+    pub fn is_flag(&self) -> bool {
+        self.value.as_ref().is_some_and(Value::is_boolean)
+    }
+
     pub fn is_repeated_in_all(&self, items: &[Value]) -> bool {
         self.misplaced.is_none()
             && items.iter().all(|item| item.get(self.name) == self.value.as_ref())

@@ -22,6 +22,12 @@ pub(crate) fn has_inline_login(headers: &HeaderMap) -> bool {
     headers.get_all(INLINE_LOGIN).iter().any(|value| !value.is_empty())
 }
 
+/// Vault also reads a body that is a form.
+pub(crate) fn is_form(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+    content_type.is_some_and(|text| text.starts_with(b"application/x-www-form-urlencoded"))
+}
+
 pub(crate) fn check(headers: &HeaderMap) -> Result<(), Fault> {
     for (name, value) in headers.iter().filter(|(_, value)| !value.is_empty()) {
         let reason = match name.as_str() {

@@ -34,6 +34,7 @@ mod versioned;
 
 pub use call::Services;
 pub use earlier_behaviour::EarlierBehaviour;
+pub use kv::failed_writes::{NOT_WRITTEN_STATUS, is_kv_write};
 pub use mount_routes::MANAGE_MOUNTS_ACTION;
 pub use mounts::Mounts;
 pub use routes::{PATH_PREFIX, Reply, serve};

@@ -98,6 +98,7 @@ groups! {
         allowed_response_headers, allowed_managed_keys, delegated_auth_accessors, identity_token_key
     }
     KvRead { version }
+    KvScan { scan }
     KvWrite { data, options }
     KvOptions { cas }
     KvVersions { versions }

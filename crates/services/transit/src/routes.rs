@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use crate::call::{Call, Output, Services};
 use crate::fault::Fault;
 use crate::fields::Fields;
-use crate::kv::{self, KvRequest};
+use crate::kv::{self, KvRequest, failed_writes};
 use crate::request::Request;
 use crate::verb::{Verb, wrong_method};
 use crate::{headers, parameters, sign_in, tokens};
@@ -97,27 +97,33 @@ pub async fn serve(
 ) -> Reply {
     // A request can make several changes, so it cannot be the retry of one.
     (context.protocol, context.invocation) = (Some(TRANSIT_PROTOCOL), None);
-    let path = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
-    let path = Vec::from_iter(path.trim_end_matches('/').splitn(MAX_SEGMENTS, '/'));
+    let whole_path = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
+    let path = Vec::from_iter(whole_path.trim_end_matches('/').splitn(MAX_SEGMENTS, '/'));
     let token = headers::token(&head.headers);
     let is_login = sign_in::is_login(&path);
     if !is_login {
         context.credentials = tokens::credentials(token);
     }
     let call = Call::new(services, context);
+    // The mount decides the status of any failure, so it is found first.
+    let kv_mount = match kv::mount_in(&head.method, &path) {
+        Some(name) => Box::pin(call.kv_mount(name)).await,
+        None => Ok(None),
+    };
+    let may_be_kv = !matches!(kv_mount, Ok(None));
     let answer = async {
         let body = body?;
-        let (verb, mut fields) = read(services, head, &body)?;
-        let kv_mount = match kv::mount_in(verb, &path) {
-            Some(name) => Box::pin(call.kv_mount(name)).await?,
-            None => None,
-        };
-        let request = match kv_mount {
+        let (verb, mut fields) = read(services, head, &body, may_be_kv)?;
+        let request = match kv_mount? {
             Some(mount) => {
-                Request::Kv(Box::new(KvRequest::read(mount, verb, &path, &mut fields, &body)?))
+                let request = KvRequest::read(mount, (head, verb), &path, &mut fields, &body)?;
+                Request::Kv(Box::new(request))
             }
             None => {
                 let is_mount = call.is_mount(path.first().copied().unwrap_or_default()).await?;
+                if !is_mount && let Some(cause) = failed_writes::misdirection(&call, head, &path) {
+                    return Err(Fault::new(404, cause));
+                }
                 Request::read(&call, verb, (&path, is_mount), &mut fields)?
             }
         };
@@ -131,24 +137,36 @@ pub async fn serve(
             output => Ok((output?, warnings)),
         }
     };
-    match answer.await {
+    let fault = match answer.await {
         Ok((output, warnings)) => {
             let warnings = warnings.iter().map(String::as_str).chain(call.warning.get().copied());
-            Reply::of_output(context.request_id, output, &Vec::from_iter(warnings))
+            return Reply::of_output(context.request_id, output, &Vec::from_iter(warnings));
         }
         Err(fault) if is_login || headers::has_inline_login(&head.headers) => {
-            Reply::of_fault(call.refuse_login(fault).await)
+            call.refuse_login(fault).await
         }
-        Err(fault) => Reply::of_fault(call.refuse(fault).await),
+        Err(fault) => call.refuse(fault).await,
+    };
+    if (may_be_kv && failed_writes::is_kv_write(&head.method, whole_path))
+        || failed_writes::misdirection(&call, head, &path).is_some()
+    {
+        return Reply::of_fault(failed_writes::with_noticed_status(fault));
     }
+    Reply::of_fault(fault)
 }
 
-fn read(services: Services<'_>, head: &Parts, body: &[u8]) -> Result<(Verb, Fields), Fault> {
+fn read(
+    services: Services<'_>,
+    head: &Parts,
+    body: &[u8],
+    is_kv: bool,
+) -> Result<(Verb, Fields), Fault> {
     headers::check(&head.headers)?;
     let query = head.uri.query().unwrap_or_default();
     (services.reserve)(Fields::memory_for(body, query)?)?;
     let mut query = Fields::of_query(query)?;
     match head.method.as_str() {
+        "POST" | "PUT" | "PATCH" if is_kv => Ok((Verb::Write, read_kv_body(head, body, query)?)),
         "POST" | "PUT" => Ok((Verb::Write, Fields::of_body(body, query, parameters::is_known)?)),
         "DELETE" => Ok((Verb::Delete, query)),
         method @ ("GET" | "LIST") => {
@@ -158,4 +176,12 @@ fn read(services: Services<'_>, head: &Parts, body: &[u8]) -> Result<(Verb, Fiel
         }
         _ => Err(wrong_method()),
     }
+}
+
+fn read_kv_body(head: &Parts, body: &[u8], query: Fields) -> Result<Fields, Fault> {
+    Fields::of_body(body, query, parameters::is_known).map_err(|fault| {
+        let is_like_vault =
+            !headers::is_form(&head.headers) && failed_writes::is_no_json_for_vault(body);
+        if is_like_vault { fault.like_vault() } else { fault }
+    })
 }

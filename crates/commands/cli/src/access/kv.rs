@@ -43,6 +43,10 @@ struct EnrolArguments {
     /// Let the user only read, which is all that MariaDB does; another user writes the keys.
     #[arg(long)]
     read_only: bool,
+    /// Also let the user delete a path with its metadata, as Ceph CSI does. That destroys its
+    /// versions, and `keystead stored-key restore` undoes it for 30 days.
+    #[arg(long, conflicts_with = "read_only")]
+    allow_destroy: bool,
 }
 
 pub async fn run(KvArguments { endpoint, command }: KvArguments) -> Result<()> {
@@ -105,11 +109,14 @@ async fn create_mount(
             setup.create_key(&ScopeKey::creation(&format!("the KV mount {name}"))).await?
         }
     };
-    let actions = if arguments.read_only {
+    let mut actions = if arguments.read_only {
         vec![action::LIST, action::FETCH]
     } else {
         action::OF_KV_CLIENT.to_vec()
     };
+    if arguments.allow_destroy {
+        actions.push(action::DESTROY);
+    }
     let actions = actions.into_iter().map(|action| action.name()).collect();
     setup.allow(&[KeyPermissions { key_arn: key_arn.clone(), actions }]).await?;
     let input = CreateKvMount { name: name.clone(), key_arn: key_arn.clone() };

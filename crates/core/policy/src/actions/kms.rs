@@ -75,7 +75,7 @@ pub(super) const ACTIONS: &[Declaration] = &[
     on_key("kms:ListStoredKeys", KeyAccess::Read, &[AwsJson, Kv, Kmip]).only(WithStoredKeys),
     on_key("kms:CreateStoredKey", KeyAccess::StoredKeys, &[AwsJson, Kv, Kmip]),
     on_key("kms:UpdateStoredKey", KeyAccess::StoredKeys, &[AwsJson, Kmip]),
-    on_key("kms:DestroyStoredKey", KeyAccess::StoredKeys, &[AwsJson, Kmip]),
+    on_key("kms:DestroyStoredKey", KeyAccess::StoredKeys, &[AwsJson, Kv, Kmip]),
     on_key("kms:RestoreStoredKey", KeyAccess::StoredKeys, &[AwsJson]),
     on_key("kms:HideStoredKey", KeyAccess::StoredKeys, &[Kv]),
     on_key("kms:ImportKvVersion", KeyAccess::StoredKeys, &[Kv]),

@@ -6,7 +6,7 @@ use keystead_types::{KeyId, UnixMillis};
 
 use super::execution::refuse_unusable;
 use super::{OpResult, Refusal, customer_key_unless_stale, done};
-use crate::cluster_versions::{KV_DETAILS_VERSION, SALVAGED_NAMES_VERSION};
+use crate::cluster_versions::{KV_DELETION_VERSION, KV_DETAILS_VERSION, SALVAGED_NAMES_VERSION};
 use crate::limits::{
     DELETION_RECORD_RETENTION_MS, STORED_KEY_BYTES, STORED_KEY_ID_BYTES, STORED_KEY_WAITING_DAYS,
 };
@@ -91,7 +91,14 @@ fn updated_record(
     update: &proto::StoredKeyUpdate,
 ) -> Result<StoredKeyRecord, Refusal> {
     let old = next.view.stored_keys.get(key.id, &update.id);
-    let old = old.filter(|old| old.revision == update.revision && !old.is_erased());
+    // The deletion of a path in KV also marks the versions that are erased.
+    let may_be_erased = |old: &StoredKeyRecord| {
+        update.is_destroyed
+            && old.protocol() == StoredKeyProtocol::Kv
+            && next.view.cluster_version() >= KV_DELETION_VERSION
+    };
+    let old = old.filter(|old| old.revision == update.revision);
+    let old = old.filter(|old| !old.is_erased() || may_be_erased(old));
     let old = old.ok_or(Refusal::Stale)?;
     let (destroyed_ms, due_ms) = match (update.is_destroyed, old.is_destroyed()) {
         (false, _) => (0, 0),

@@ -221,6 +221,14 @@ impl Frontend {
     ) -> Response<Body> {
         let head = &request.received.head;
         match route {
+            Route::Jwks | Route::NotFound if transit::may_be_kv_write(self, head) => {
+                return transit::refuse_kv_write(match route {
+                    Route::Jwks => "a path must not end with .well-known/jwks.json",
+                    _ => {
+                        "this node does not serve Vault's API: it lacks the setting transit.account"
+                    }
+                });
+            }
             Route::Jwks => return Box::pin(jwks::serve(self, head)).await,
             _ if self.is_blocked_browser_request(&head.headers) => {
                 return text_response(
@@ -248,6 +256,11 @@ impl Frontend {
             (Route::Query, Ok(context)) => Box::pin(query::serve(self, request, context)).await,
             (Route::Transit, Ok(context)) => {
                 Box::pin(transit::serve(self, request, context, info)).await
+            }
+            (Route::Transit, Err(error))
+                if transit::may_be_kv_write(self, &request.received.head) =>
+            {
+                transit::refuse_kv_write(error.message_or_fallback())
             }
             (Route::Cbor, Ok(context)) => Box::pin(cbor::serve(self, request, context)).await,
             (Route::Cbor, Err(error)) => cbor::error_response(error, None),

@@ -1,10 +1,11 @@
 //! Vault's transit API, for the default Region.
 
+use http::request::Parts;
 use http::{Response, StatusCode};
 use keystead_api::messages;
 use keystead_auth::context::RequestContext;
 use keystead_auth::request_body::body_error;
-use keystead_transit::{Reply, Services};
+use keystead_transit::{NOT_WRITTEN_STATUS, PATH_PREFIX, Reply, Services, is_kv_write};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
@@ -44,6 +45,19 @@ pub(super) async fn serve(
     let services = Services { kms, region, audit, mounts, certificate, reserve: &reserve };
     let reply = keystead_transit::serve(services, &received.head, body, context).await;
     response(reply, Some(context.request_id))
+}
+
+/// Whether a request that does not reach Vault's API may be meant to write to a KV mount.
+pub(super) fn may_be_kv_write(front: &Frontend, head: &Parts) -> bool {
+    let path = head.uri.path().strip_prefix(PATH_PREFIX);
+    path.is_some_and(|path| is_kv_write(&head.method, path))
+        && front.regions.default().is_some_and(|served| served.server.view().has_kv_mount())
+}
+
+/// Refuses such a request with a status that no client takes for success.
+pub(super) fn refuse_kv_write(cause: &str) -> Response<Body> {
+    let body = serde_json::json!({ "errors": [cause] }).to_string().into();
+    response(Reply { status: NOT_WRITTEN_STATUS, body }, None)
 }
 
 pub(super) fn response(Reply { status, body }: Reply, id: Option<RequestId>) -> Response<Body> {

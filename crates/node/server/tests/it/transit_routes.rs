@@ -159,6 +159,46 @@ async fn a_deleted_version_shows_only_its_metadata_until_it_is_undeleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_deletion_of_a_path_also_covers_its_destroyed_and_erased_versions() {
+    let endpoint = start_with_two_versions().await;
+    let owner = endpoint.owner();
+    let send = async |method: &str, path: &str, input| owner.vault(method, path, input).await;
+    let first_write = json!({"data": {}, "options": {"cas": 0}});
+    let destroyer = endpoint.user("destroyer", &["kms:DestroyStoredKey"]).await;
+    let erased = json!({"version": 3, "created_time": "2020-01-01T00:00:00Z", "destroyed": true});
+    send("POST", "kv/migration/gone", erased).await.ok();
+    let oldest = json!({"KeyArn": endpoint.fixture.key, "Id": "db/key?version=1"});
+    owner.call(&CHANGE_SERVICE, "DestroyStoredKey", &oldest).await.ok();
+
+    for (path, next_number) in [("gone", 4), ("db/key", 3)] {
+        let data = format!("kv/data/{path}");
+        let metadata = format!("kv/metadata/{path}");
+        assert_eq!(send("POST", &data, first_write.clone()).await.status, 400);
+        assert_eq!(destroyer.vault("DELETE", &metadata, json!({})).await.status, 204);
+        assert_eq!(send("GET", &metadata, json!({})).await.status, 404);
+        let written = send("POST", &data, first_write.clone()).await.ok();
+        assert_eq!(written["data"]["version"], next_number);
+    }
+    let events = endpoint.fixture.events();
+    let destructions = events.iter().filter(|event| event["eventName"] == "DestroyKvVersions");
+    let ids = destructions.map(|event| &event["responseElements"]["otherStoredKeyIds"]);
+    assert_eq!(Vec::from_iter(ids), [&json!(["db/key?version=2"])]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_destruction_of_all_versions_by_an_operator_deletes_no_path() {
+    let endpoint = start_with_two_versions().await;
+    let owner = endpoint.owner();
+    owner.vault("DELETE", "kv/metadata/db/key", json!({})).await.ok();
+    for operation in ["RestoreStoredKey", "DestroyStoredKey"] {
+        let latest = json!({"KeyArn": endpoint.fixture.key, "Id": "db/key?version=2"});
+        owner.call(&CHANGE_SERVICE, operation, &latest).await.ok();
+    }
+    let first_write = json!({"data": {}, "options": {"cas": 0}});
+    assert_eq!(owner.vault("POST", "kv/data/db/key", first_write).await.status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_kv_request_changes_no_version() {
     let endpoint = start_with_two_versions().await;
     let owner = endpoint.owner();
@@ -169,9 +209,14 @@ async fn a_refused_kv_request_changes_no_version() {
         (&owner, "POST", "data/db/key", json!({}), 400),
         (&owner, "POST", "delete/db/key", json!({"versions": []}), 400),
         (&owner, "POST", "delete/db/key", json!({"versions": [1, "two"]}), 400),
-        (&owner, "DELETE", "data/db/key?versions=1", json!({}), 400),
-        (&owner, "POST", "destroy/db/key", json!({"versions": [1]}), 400),
-        (&owner, "DELETE", "metadata/db/key", json!({}), 400),
+        (&owner, "DELETE", "data/db/key?versions=1", json!({}), 412),
+        (&owner, "POST", "destroy/db/key", json!({"versions": [1]}), 412),
+        (&owner, "DELETE", "metadata/db/key/", json!({}), 412),
+        (&owner, "POST", "data/db/%2e%2e/key", json!({"data": {}}), 412),
+        (&owner, "GET", "data/db%252Fkey", json!({}), 400),
+        (&owner, "GET", "metadata/db?scan=true", json!({}), 400),
+        (&unprivileged, "DELETE", "metadata/db/key", json!({}), 403),
+        (&unprivileged, "DELETE", "metadata/db/other", json!({}), 403),
         (&owner, "GET", "data/db/key?version=3", json!({}), 404),
         (&owner, "GET", "metadata/db/other", json!({}), 404),
         (&unprivileged, "GET", "data/db/key", json!({}), 403),

@@ -173,6 +173,12 @@ pub(crate) fn destroy_stored_key(event: &Event, ledger: &mut Ledger) {
     ledger.add(destroyed_stored_key(event), true);
 }
 
+pub(crate) fn destroy_kv_versions(event: &Event, ledger: &mut Ledger) {
+    for id in items(&event.response()["otherStoredKeyIds"]) {
+        ledger.add(KeyPart::DestroyedStoredKey(text(id).to_owned()).of(&event.key()), true);
+    }
+}
+
 pub(crate) fn restore_stored_key(event: &Event, ledger: &mut Ledger) {
     let setting = destroyed_stored_key(event);
     ledger.assume(&setting, Some(true.into()));

@@ -40,11 +40,16 @@ impl Hiding {
             other => Vec::from_iter(other),
         };
         let numbers: Option<BTreeSet<u32>> = items.iter().map(version_number).collect();
-        match numbers.filter(|numbers| (1..=MAX_VERSIONS_PER_REQUEST).contains(&numbers.len())) {
-            Some(numbers) => Ok(Self { path, numbers, hides }),
-            None => Err(Fault::invalid(format!(
+        let refusal = || {
+            Fault::invalid(format!(
                 "versions must have 1 to {MAX_VERSIONS_PER_REQUEST} whole numbers above 0"
-            ))),
+            ))
+        };
+        match numbers.filter(|numbers| numbers.len() <= MAX_VERSIONS_PER_REQUEST) {
+            Some(numbers) if numbers.is_empty() => Err(refusal().like_vault()),
+            Some(numbers) => Ok(Self { path, numbers, hides }),
+            None if items.iter().any(is_word) => Err(refusal().like_vault()),
+            None => Err(refusal()),
         }
     }
 
@@ -62,7 +67,8 @@ impl Hiding {
         let hidden_ms = if self.hides { scope.now().0 } else { 0 };
         let mut change = ChangeStoredKeys::default();
         for &number in &self.numbers {
-            let Some(record) = versions::find(view, scope.key, &self.path, number) else {
+            let found = versions::find(view, scope.key, &self.path, number);
+            let Some(record) = found.filter(|record| !record.is_of_deleted_kv_path()) else {
                 continue;
             };
             let details = record.kv_details();
@@ -86,4 +92,9 @@ fn version_number(item: &Value) -> Option<u32> {
         other => u32::try_from(other.as_u64()?).ok()?,
     };
     (number != LATEST).then_some(number)
+}
+
+/// Vault takes many things for a number, but no text that begins with a letter.
+fn is_word(item: &Value) -> bool {
+    item.as_str().is_some_and(|text| text.starts_with(char::is_alphabetic))
 }

@@ -38,7 +38,7 @@ impl Import {
             return Err(Fault::invalid("a version has data unless it is deleted or destroyed"));
         }
         let awaits_data = data.is_none() && !is_destroyed;
-        let details = KvDetails { hidden_ms, original_ms, awaits_data, is_sidelined: false };
+        let details = KvDetails { hidden_ms, original_ms, awaits_data, ..KvDetails::default() };
         Ok(Self { path, version, data, details })
     }
 

@@ -2,17 +2,23 @@
 //!
 //! Each version of a path is a stored key. Its name is the path, and its secret is the JSON of `data`.
 
+mod deletion;
+pub(crate) mod failed_writes;
 mod hiding;
 mod import;
+mod listing;
 mod reading;
 mod versions;
 mod writing;
 
+use http::Method;
+use http::request::Parts;
 use keystead_api::messages;
 use keystead_auth::transit_input::KV_PROTOCOL;
 use keystead_state_machine::proto::MountRecord;
 use keystead_stored_keys::{self as stored_keys, Scope, Step, action};
 use keystead_types::kv_limits::check_path;
+use percent_encoding::percent_decode_str;
 
 use crate::call::{Call, Output};
 use crate::fault::Fault;
@@ -21,6 +27,7 @@ use crate::verb::Verb;
 use crate::{mount_routes, parameters};
 use hiding::Hiding;
 use import::Import;
+use listing::Listing;
 use writing::Write;
 
 /// The second segments of all paths of KV 2, and that of the route for `keystead migrate`.
@@ -28,11 +35,11 @@ const ROUTES: [&str; 8] =
     ["data", "metadata", "subkeys", "delete", "undelete", "destroy", "config", "migration"];
 
 /// Returns the name of the mount that a request is for, if that might be a KV mount.
-pub(crate) fn mount_in<'p>(verb: Verb, path: &[&'p str]) -> Option<&'p str> {
+pub(crate) fn mount_in<'p>(method: &Method, path: &[&'p str]) -> Option<&'p str> {
     match *path {
         ["sys", "mounts", name]
         | ["sys", "mounts", name, "tune"]
-        | ["sys", "internal", "ui", "mounts", name, ..] => (verb == Verb::Read).then_some(name),
+        | ["sys", "internal", "ui", "mounts", name, ..] => (method == Method::GET).then_some(name),
         [name, route, ..] => ROUTES.contains(&route).then_some(name),
         _ => None,
     }
@@ -59,20 +66,24 @@ enum Route {
     Write(Write),
     Hide(Hiding),
     Import(Import),
-    /// The folder is empty, or ends with a slash.
-    List {
-        folder: String,
+    DeletePath {
+        path: String,
     },
+    List(Listing),
 }
 
 impl KvRequest {
     pub fn read(
         mount: MountRecord,
-        verb: Verb,
+        (head, verb): (&Parts, Verb),
         path: &[&str],
         fields: &mut Fields,
         body: &[u8],
     ) -> Result<Self, Fault> {
+        let is_patch = head.method == Method::PATCH;
+        if matches!(verb, Verb::Read | Verb::List) {
+            fields.take::<parameters::KvScan>().scan.refuse("list each folder")?;
+        }
         let route = match (verb, path) {
             (_, ["sys", "mounts", _, "tune"]) => Route::DescribeMount { is_tuning: true },
             (_, ["sys", ..]) => Route::DescribeMount { is_tuning: false },
@@ -84,8 +95,9 @@ impl KvRequest {
                 }
             }
             (Verb::Write, [_, "data", rest @ ..]) => {
-                Route::Write(Write::read(checked(rest)?, fields, body)?)
+                Route::Write(Write::read(checked(rest)?, is_patch, fields, body)?)
             }
+            _ if is_patch => return Err(unsupported_route()),
             (Verb::Delete, [_, "data", rest @ ..]) => {
                 Route::Hide(Hiding::of_latest(checked(rest)?, fields)?)
             }
@@ -99,16 +111,22 @@ impl KvRequest {
             (Verb::Read, [_, "metadata", rest @ ..]) => {
                 Route::ReadMetadata { path: checked(rest)? }
             }
-            (Verb::List, [_, "metadata"]) => Route::List { folder: String::new() },
+            (Verb::Delete, [_, "metadata", rest @ ..]) => {
+                // Vault deletes nothing here. Other routes take `a/` for `a`, and this one must not.
+                if head.uri.path().ends_with('/') {
+                    return Err(Fault::invalid(
+                        "a folder cannot be deleted: delete each path in it",
+                    ));
+                }
+                let reason = "this route deletes all versions; send single ones to delete/PATH";
+                fields.take::<parameters::KvRead>().version.refuse(reason)?;
+                fields.take::<parameters::KvVersions>().versions.refuse(reason)?;
+                Route::DeletePath { path: checked(rest)? }
+            }
             (Verb::List, [_, "metadata", rest @ ..]) => {
-                Route::List { folder: checked(rest)? + "/" }
+                Route::List(Listing::read(checked_folder(rest)?, fields.take())?)
             }
-            _ => {
-                return Err(Fault::invalid(
-                    "this route is not supported: a KV mount has no subkeys/, its settings are fixed, and its clients destroy nothing. \
-                     `keystead stored-key` lists and destroys versions",
-                ));
-            }
+            _ => return Err(unsupported_route()),
         };
         Ok(Self { mount, route })
     }
@@ -144,13 +162,38 @@ impl KvRequest {
             Route::Write(write) => write.run(&scope).await,
             Route::Hide(hiding) => hiding.run(&scope).await,
             Route::Import(import) => import.run(&scope).await,
-            Route::List { folder } => reading::list(&scope, &folder).await,
+            Route::DeletePath { path } => deletion::delete_path(&scope, &path).await,
+            Route::List(listing) => listing.run(&scope).await,
         }
     }
 }
 
+fn unsupported_route() -> Fault {
+    Fault::invalid(
+        "this route is not supported: a KV mount has no subkeys/ and no destroy/, and its settings \
+         and metadata are fixed. `keystead stored-key` lists and destroys single versions",
+    )
+}
+
+/// Removes the escapes of the URL once. The check then refuses any `%` that remains.
+fn decoded(segments: &[&str]) -> String {
+    percent_decode_str(&segments.join("/")).decode_utf8_lossy().into_owned()
+}
+
 fn checked(segments: &[&str]) -> Result<String, Fault> {
-    let path = segments.join("/");
+    let path = decoded(segments);
     check_path(&path).map_err(Fault::invalid)?;
     Ok(path)
+}
+
+/// Returns a folder that is empty, or ends with a slash.
+fn checked_folder(segments: &[&str]) -> Result<String, Fault> {
+    let folder = decoded(segments);
+    // Some clients escape the last slash too.
+    let path = folder.strip_suffix('/').unwrap_or(&folder);
+    if path.is_empty() {
+        return Ok(String::new());
+    }
+    check_path(path).map_err(Fault::invalid)?;
+    Ok(format!("{path}/"))
 }

@@ -1,6 +1,6 @@
 //! Reads versions, their metadata, and the settings of a mount.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_api::messages;
@@ -14,10 +14,6 @@ use super::versions::{self, LATEST, id_of};
 use crate::call::Output;
 use crate::fault::Fault;
 
-const MAX_LISTED: usize = 10_000;
-/// A listing lets other requests run after it has looked at so many stored keys.
-const RECORDS_PER_TURN: usize = 1024;
-
 pub(super) async fn read(
     scope: &Scope<'_>,
     path: &str,
@@ -29,6 +25,7 @@ pub(super) async fn read(
     let fetched = scope
         .fetch((&wanted, Use::Fetch), &|view| {
             let mut found = versions::find(view, scope.key, path, version);
+            found.take_if(|record| record.is_of_deleted_kv_path());
             let withheld = found.take_if(|record| record.kv_details().hidden_ms > 0);
             *hidden.lock() = withheld.map(|record| versions::describe(record));
             found
@@ -63,7 +60,10 @@ pub(super) async fn metadata(scope: &Scope<'_>, path: &str) -> Result<Output, Fa
     // The reply shows no more than `keystead stored-key list`, so it is authorised like that.
     let step = Step { event_name: "ReadKvMetadata", action: action::LIST, id: "" };
     let view: Arc<View> = scope.read(step, &|view| Ok::<_, Fault>(view.clone())).await?;
-    let records = BTreeMap::from_iter(view.stored_keys().kv_versions(scope.key, path));
+    let latest = versions::latest_number(&view, scope.key, path);
+    let mut records = BTreeMap::from_iter(view.stored_keys().kv_versions(scope.key, path));
+    // The latest version is deleted in a path that exists only if somebody has restored an older one.
+    records.retain(|number, record| *number == latest || !record.is_of_deleted_kv_path());
     let ends = records.first_key_value().zip(records.last_key_value());
     let ((&oldest, first), (_, last)) = ends.ok_or_else(|| Fault::new(404, ""))?;
     let last_to_archive = records.values().copied().max_by_key(|record| record.unarchived_index);
@@ -75,7 +75,7 @@ pub(super) async fn metadata(scope: &Scope<'_>, path: &str) -> Result<Output, Fa
     let mut data = json!({
         "cas_required": false,
         "created_time": versions::created(first).to_string(),
-        "current_version": versions::latest_number(&view, scope.key, path),
+        "current_version": latest,
         "custom_metadata": null,
         "delete_version_after": "0s",
         "max_versions": 0,
@@ -84,30 +84,4 @@ pub(super) async fn metadata(scope: &Scope<'_>, path: &str) -> Result<Output, Fa
     });
     data["versions"] = Value::Object(summaries.collect());
     Ok(data.into())
-}
-
-pub(super) async fn list(scope: &Scope<'_>, folder: &str) -> Result<Output, Fault> {
-    let step = Step { event_name: "ListKvPaths", action: action::LIST, id: "" };
-    let view: Arc<View> = scope.read(step, &|view| Ok::<_, Fault>(view.clone())).await?;
-    let mut entries = BTreeSet::new();
-    for (number, record) in (1..).zip(view.stored_keys().live(scope.key)) {
-        if number % RECORDS_PER_TURN == 0 {
-            tokio::task::yield_now().await;
-        }
-        let path = record.kv_version().map(|(path, _)| path);
-        let Some(rest) = path.and_then(|path| path.strip_prefix(folder)) else {
-            continue;
-        };
-        entries.extend(rest.split_inclusive('/').next());
-        if entries.len() > MAX_LISTED {
-            return Err(Fault::invalid(format!(
-                "the folder has over {MAX_LISTED} entries; use `keystead stored-key list`"
-            )));
-        }
-    }
-    if entries.is_empty() {
-        Err(Fault::new(404, ""))
-    } else {
-        Ok(json!({ "keys": entries }).into())
-    }
 }

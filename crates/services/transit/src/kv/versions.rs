@@ -35,8 +35,16 @@ pub(super) fn find<'v>(
     }
 }
 
-/// Returns 0 if there is no version.
+/// Whether the path has a version, and was not deleted with its metadata since its last write.
+pub(super) fn exists(view: &View, key: KeyId, path: &str) -> bool {
+    view.stored_keys().kv_versions(key, path).any(|(_, record)| !record.is_of_deleted_kv_path())
+}
+
+/// Returns the number that `cas` must have. That is 0 unless the path exists.
 pub(super) fn latest_number(view: &View, key: KeyId, path: &str) -> u32 {
+    if !exists(view, key, path) {
+        return 0;
+    }
     view.stored_keys().latest_kv_version(key, path).map_or(0, |(number, _)| number)
 }
 
@@ -51,12 +59,14 @@ pub(super) fn check_room(view: &View, key: KeyId, path: &str) -> Result<(), Faul
 
 /// A member of release 0.5.0 would ignore the details of a version.
 pub(super) fn require_details(view: &View) -> Result<(), Fault> {
-    match view.cluster_version() {
-        KV_DETAILS_VERSION.. => Ok(()),
-        _ => Err(Fault::invalid(format!(
-            "this needs cluster version {KV_DETAILS_VERSION}: upgrade all members first"
-        ))),
+    require_cluster_version(view, KV_DETAILS_VERSION)
+}
+
+pub(super) fn require_cluster_version(view: &View, needed: u32) -> Result<(), Fault> {
+    if view.cluster_version() >= needed {
+        return Ok(());
     }
+    Err(Fault::invalid(format!("this needs cluster version {needed}: upgrade all members first")))
 }
 
 pub(super) fn addition(

@@ -1,17 +1,18 @@
-//! Writes the next version of a path.
+//! Writes the next version of a path, with the given data or with a patch of the latest version.
 
-use keystead_api::{ErrorCode, ExactJson};
+use std::collections::BTreeMap;
+
+use keystead_api::{ErrorCode, ExactJson, messages};
 use keystead_state_machine::View;
 use keystead_state_machine::proto::KvDetails;
-use keystead_stored_keys::{Scope, Step, action};
+use keystead_stored_keys::{MAX_SECRET_BYTES, Scope, Step, Use, action};
 use keystead_types::KeyId;
-use keystead_types::kv_limits::MAX_DATA_BYTES;
 use serde_json::json;
 
 use super::versions::{self, LATEST, id_of};
 use crate::call::Output;
 use crate::fault::Fault;
-use crate::fields::Fields;
+use crate::fields::{Field, Fields};
 use crate::parameters;
 
 /// A write begins again if another one has taken its version.
@@ -19,41 +20,78 @@ const MAX_WRITE_ATTEMPTS: usize = 10;
 
 pub(super) struct Write {
     path: String,
+    /// The JSON of an object.
     data: Vec<u8>,
+    /// Whether `data` is a merge patch (RFC 7386).
+    is_patch: bool,
     expected_version: Option<u32>,
 }
 
 /// Reads `data` from the body itself, because the parsed parameter has rounded its numbers.
 pub(super) fn exact_data(body: &[u8]) -> Result<Vec<u8>, Fault> {
-    let data = ExactJson::parse(body).and_then(|body| body.into_object_at("data"));
-    let data = data.ok_or_else(|| Fault::invalid("no data provided"))?.to_text();
-    if data.len() > MAX_DATA_BYTES {
+    let data = match ExactJson::parse(body) {
+        Some(ExactJson::Object(mut members)) => members.remove("data"),
+        _ => None,
+    };
+    let refusal = || Fault::invalid("no data provided");
+    match data {
+        Some(object @ ExactJson::Object(_)) => text_within_limit(&object),
+        // Vault makes an object of a list, and of null. It keeps no other value.
+        Some(ExactJson::Array(_)) => Err(refusal()),
+        Some(value) if is_null(&value) => Err(refusal()),
+        _ => Err(refusal().like_vault()),
+    }
+}
+
+fn is_null(value: &ExactJson) -> bool {
+    matches!(value, ExactJson::Scalar(text) if text == "null")
+}
+
+fn text_within_limit(data: &ExactJson) -> Result<Vec<u8>, Fault> {
+    let text = data.to_text();
+    if text.len() > MAX_SECRET_BYTES {
         return Err(Fault::invalid(format!(
-            "data has over {MAX_DATA_BYTES} bytes; a KV mount is only for keys"
+            "data has over {MAX_SECRET_BYTES} bytes; a KV mount is only for keys"
         )));
     }
-    Ok(data.into_bytes())
+    Ok(text.into_bytes())
+}
+
+fn read_cas(cas: Field) -> Result<Option<u32>, Fault> {
+    // Vault takes a flag for 0 or 1, and refuses what else is refused here.
+    let is_flag = cas.is_flag();
+    cas.number().map_err(|fault| if is_flag { fault } else { fault.like_vault() })
 }
 
 impl Write {
-    pub fn read(path: String, fields: &mut Fields, body: &[u8]) -> Result<Self, Fault> {
+    pub fn read(
+        path: String,
+        is_patch: bool,
+        fields: &mut Fields,
+        body: &[u8],
+    ) -> Result<Self, Fault> {
         let given: parameters::KvWrite = fields.take();
         let mut options = Fields::of(given.options.value()?.unwrap_or_default())?;
         let parameters::KvOptions { cas } = options.take();
-        let expected_version = cas.number()?;
+        let expected_version = read_cas(cas)?;
         fields.warn_about("options", &options);
         // This refuses `data` in the query.
         given.data.value()?;
-        Ok(Self { path, data: exact_data(body)?, expected_version })
+        Ok(Self { path, data: exact_data(body)?, is_patch, expected_version })
     }
 
     pub async fn run(&self, scope: &Scope<'_>) -> Result<Output, Fault> {
         let latest = id_of(&self.path, LATEST);
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let step = Step { event_name: "FindKvVersion", action: action::LIST, id: &latest };
-            let version = scope.read(step, &|view| self.next_number(view, scope.key)).await?;
+            let (current, version) =
+                scope.read(step, &|view| self.current_and_next(view, scope.key)).await?;
             let id = id_of(&self.path, version);
-            let ciphertext = scope.encrypt(&id, &self.data).await?;
+            let ciphertext = if self.is_patch {
+                scope.encrypt(&id, &self.patched(scope, current).await?).await?
+            } else {
+                scope.encrypt(&id, &self.data).await?
+            };
             let change = versions::addition(&self.path, version, &ciphertext, KvDetails::default());
             let step = Step { event_name: "WriteKvVersion", action: action::CREATE, id: &id };
             match scope.change(step, &|_| Ok::<_, Fault>((change.clone(), ()))).await {
@@ -72,20 +110,51 @@ impl Write {
         Err(Fault::new(429, "other requests are writing this path; try again"))
     }
 
-    /// All versions count, so that no number stands for two keys.
-    fn next_number(&self, view: &View, key: KeyId) -> Result<u32, Fault> {
-        let is_outdated = |expected| expected != versions::latest_number(view, key, &self.path);
-        if self.expected_version.is_some_and(is_outdated) {
-            return Err(Fault::invalid(
-                "check-and-set parameter did not match the current version",
-            ));
+    /// Returns the numbers of the latest version and of the new one. All versions count for the new
+    /// one, so that no number stands for two keys.
+    fn current_and_next(&self, view: &View, key: KeyId) -> Result<(u32, u32), Fault> {
+        let current = versions::latest_number(view, key, &self.path);
+        if self.is_patch && current == 0 {
+            return Err(Fault::new(404, "").like_vault());
+        }
+        if self.expected_version.is_some_and(|expected| expected != current) {
+            let text = "check-and-set parameter did not match the current version";
+            return Err(Fault::invalid(text).like_vault());
         }
         versions::check_room(view, key, &self.path)?;
         let highest =
             view.stored_keys().kv_versions(key, &self.path).map(|(number, _)| number).max();
-        highest
-            .unwrap_or(0)
-            .checked_add(1)
-            .ok_or_else(|| Fault::invalid("the path has no further version"))
+        let next = highest.unwrap_or(0).checked_add(1);
+        Ok((current, next.ok_or_else(|| Fault::invalid("the path has no further version"))?))
     }
+
+    /// Fetches a version, and applies the patch to it.
+    async fn patched(&self, scope: &Scope<'_>, number: u32) -> Result<Vec<u8>, Fault> {
+        let base = scope
+            .fetch((&id_of(&self.path, number), Use::Fetch), &|view| {
+                let found = versions::find(view, scope.key, &self.path, number);
+                let readable =
+                    found.filter(|one| !one.is_destroyed() && one.kv_details().hidden_ms == 0);
+                readable.cloned().ok_or_else(|| Fault::new(404, "").like_vault())
+            })
+            .await?;
+        let parse = |text: &[u8]| ExactJson::parse(text).ok_or_else(messages::internal);
+        text_within_limit(&merge(Some(parse(&base.secret)?), parse(&self.data)?))
+    }
+}
+
+/// Applies a merge patch, as RFC 7386 defines it.
+fn merge(target: Option<ExactJson>, patch: ExactJson) -> ExactJson {
+    let ExactJson::Object(changes) = patch else { return patch };
+    let mut members = match target {
+        Some(ExactJson::Object(members)) => members,
+        _ => BTreeMap::new(),
+    };
+    for (name, change) in changes {
+        let old = members.remove(&name);
+        if !is_null(&change) {
+            members.insert(name, merge(old, change));
+        }
+    }
+    ExactJson::Object(members)
 }
