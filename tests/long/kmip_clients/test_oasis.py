@@ -42,7 +42,6 @@ SERVED = [
 NOT_SERVED = {
     "templates": './/ObjectType[@value="Template"]',
     "the template of an earlier case": './/AttributeValue[@value="Template"]',
-    "certificates": './/ObjectType[@value="Certificate"]',
     "PGP keys": './/ObjectType[@value="PGPKey"]',
     "rights by user name": ".//Authentication",
     "undo": './/BatchErrorContinuationOption[@value="Undo"]',
@@ -61,9 +60,6 @@ FAULTY = {
 }
 # The tests of PyKMIP that fail, and what they need. Three names occur in both of its files.
 FAILING = {
-    "test_cert_register_get_destroy": "certificates",
-    "test_certificate_register_locate_destroy": "certificates",
-    "test_x509_certificate_register_get_destroy": "certificates",
     "test_split_key_register_get_destroy": "split keys",
     "test_create_getattributes_locate_destroy": "IDEA",
     "test_modify_delete_attribute": "IDEA, or an Attribute Index of 0, which OASIS leaves out",

@@ -1,6 +1,8 @@
 """PyKMIP's client against three nodes, and against a development node."""
 
 import os
+import pathlib
+import ssl
 
 import pytest
 from cryptography.hazmat.primitives import serialization
@@ -48,6 +50,19 @@ def test_keys_outlast_the_leader_but_not_their_kms_key():
             for use in lambda: kmip.get(key), kmip.locate, lambda: kmip.create(AES, 256):
                 with pytest.raises(KmipOperationFailure, match=r"PERMISSION_DENIED.*disabled"):
                     use()
+
+
+def test_certificates_are_stored_like_opaque_data(node, client):
+    der = ssl.PEM_cert_to_DER_cert(pathlib.Path(client.files[0]).read_text())
+    with client.pykmip(node.kmip_port) as kmip:
+        # PyKMIP gives both the same name.
+        first, second = (kmip.register(objects.X509Certificate(der)) for _ in range(2))
+        fetched = kmip.get(first)
+        assert (fetched.certificate_type, fetched.value) == (enums.CertificateType.X_509, der)
+        [found] = kmip.get_attributes(first, ["Certificate Type"])[1]
+        assert found.attribute_value.value == enums.CertificateType.X_509
+        kmip.destroy(first)
+        assert kmip.locate() == [second]
 
 
 def test_both_halves_of_a_pair_come_in_either_format(node, client, wire):

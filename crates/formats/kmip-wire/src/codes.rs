@@ -56,6 +56,7 @@ enumeration! {
 enumeration! {
     /// The types of objects that Keystead stores.
     ObjectType {
+        Certificate = 1,
         SymmetricKey = 2,
         PublicKey = 3,
         PrivateKey = 4,

@@ -32,6 +32,9 @@ tags! {
     BATCH_ITEM = 0x42_000F, "Batch Item";
     BATCH_ORDER_OPTION = 0x42_0010, "Batch Order Option";
     BLOCK_CIPHER_MODE = 0x42_0011, "Block Cipher Mode";
+    CERTIFICATE = 0x42_0013, "Certificate";
+    CERTIFICATE_TYPE = 0x42_001D, "Certificate Type";
+    CERTIFICATE_VALUE = 0x42_001E, "Certificate Value";
     COMMON_TEMPLATE_ATTRIBUTE = 0x42_001F, "Common Template-Attribute";
     COMPROMISE_DATE = 0x42_0020, "Compromise Date";
     COMPROMISE_OCCURRENCE_DATE = 0x42_0021, "Compromise Occurrence Date";

@@ -45,6 +45,7 @@ pub enum Imported {
 pub async fn import(scope: &Scope<'_>, source: Item) -> Result<Imported, Fault> {
     let now = scope.now().seconds().cast_signed();
     let (id, object, secret) = read(source, now)?;
+    object.frame.check_cluster_version(&scope.own_view())?;
     let step = |action| Step { event_name: EVENT_NAME, action, id: &id };
     let known = scope
         .read(step(action::LIST), &|view| {

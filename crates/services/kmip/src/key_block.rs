@@ -8,6 +8,7 @@ use keystead_crypto::rsa_encoding;
 use keystead_kmip_wire::codes::{ObjectType, Reason, algorithm, key_format};
 use keystead_kmip_wire::tags;
 use keystead_kmip_wire::ttlv::{Item, Value, decode_all, encode_all};
+use keystead_state_machine::{KMIP_CERTIFICATES_VERSION, View};
 
 use crate::attributes::{Attribute, Attributes};
 use crate::fault::Fault;
@@ -27,12 +28,27 @@ pub(crate) struct Frame {
 
 pub(crate) fn tag_of(object_type: ObjectType) -> u32 {
     match object_type {
+        ObjectType::Certificate => tags::CERTIFICATE,
         ObjectType::SymmetricKey => tags::SYMMETRIC_KEY,
         ObjectType::PublicKey => tags::PUBLIC_KEY,
         ObjectType::PrivateKey => tags::PRIVATE_KEY,
         ObjectType::SecretData => tags::SECRET_DATA,
         ObjectType::OpaqueObject => tags::OPAQUE_OBJECT,
     }
+}
+
+/// Returns the tags of the type and of the value, for an object that has no Key Block.
+fn plain_fields(object_type: ObjectType) -> Option<(u32, u32)> {
+    match object_type {
+        ObjectType::Certificate => Some((tags::CERTIFICATE_TYPE, tags::CERTIFICATE_VALUE)),
+        ObjectType::OpaqueObject => Some((tags::OPAQUE_DATA_TYPE, tags::OPAQUE_DATA_VALUE)),
+        _ => None,
+    }
+}
+
+/// Whether every member can read such an object.
+pub(crate) fn can_store(object_type: ObjectType, view: &View) -> bool {
+    object_type != ObjectType::Certificate || view.cluster_version() >= KMIP_CERTIFICATES_VERSION
 }
 
 impl Frame {
@@ -61,7 +77,7 @@ impl Frame {
         let object_type = payload.required(tags::OBJECT_TYPE, Fields::enumeration)?;
         let object_type = ObjectType::from_code(object_type).ok_or_else(|| {
             Fault::unsupported(
-                "Keystead stores symmetric, public and private keys, secret data and opaque objects.",
+                "Keystead stores symmetric, public and private keys, secret data, certificates and opaque objects.",
             )
         })?;
         let value = payload.required(tag_of(object_type), Fields::take)?;
@@ -79,12 +95,22 @@ impl Frame {
         Ok((frame, secret))
     }
 
+    /// Fails if a member could not read this object. Its Locate would then fail for all objects.
+    pub fn check_cluster_version(&self, view: &View) -> Result<(), Fault> {
+        if can_store(self.object_type, view) {
+            return Ok(());
+        }
+        Err(Fault::unsupported(format!(
+            "Certificates need cluster version {KMIP_CERTIFICATES_VERSION}. Upgrade all members first."
+        )))
+    }
+
     /// The frame is stored without the KMS key, so it must have no place for a second secret.
     fn check_fields(&self) -> Result<(), Fault> {
         let mut object = Fields::of(self.to_stored())?;
-        if self.object_type == ObjectType::OpaqueObject {
-            object.required(tags::OPAQUE_DATA_TYPE, Fields::enumeration)?;
-            object.required(tags::OPAQUE_DATA_VALUE, Fields::bytes)?;
+        if let Some((type_tag, value_tag)) = plain_fields(self.object_type) {
+            object.required(type_tag, Fields::enumeration)?;
+            object.required(value_tag, Fields::bytes)?;
             return object.finish();
         }
         if self.object_type == ObjectType::SecretData {
@@ -112,8 +138,8 @@ impl Frame {
     }
 
     fn place_of_secret(&mut self) -> Option<&mut Value> {
-        if self.object_type == ObjectType::OpaqueObject {
-            return self.value.child_mut(tags::OPAQUE_DATA_VALUE);
+        if let Some((_, value_tag)) = plain_fields(self.object_type) {
+            return self.value.child_mut(value_tag);
         }
         match self.value.child_mut(tags::KEY_BLOCK)?.child_mut(tags::KEY_VALUE)? {
             wrapped @ Value::Bytes(_) => Some(wrapped),
@@ -133,12 +159,16 @@ impl Frame {
         self.in_block(tags::KEY_WRAPPING_DATA).is_some()
     }
 
-    /// Adds the attributes that follow from the object: its algorithm, its length and its digest.
+    /// Adds the attributes that follow from the object: its algorithm and length, or its type of
+    /// certificate, and its digest.
     pub fn describe(&self, secret: &[u8], attributes: &mut Attributes) -> Result<(), Fault> {
         for tag in [tags::CRYPTOGRAPHIC_ALGORITHM, tags::CRYPTOGRAPHIC_LENGTH] {
             if let Some(value) = self.in_block(tag) {
                 attributes.add_unless_repeated(Attribute::standard(tag, value.clone()))?;
             }
+        }
+        if let Some(value) = self.value.child(tags::CERTIFICATE_TYPE) {
+            attributes.set(tags::CERTIFICATE_TYPE, value.clone());
         }
         // Attributes can be read without the KMS key, and the digest of a password would give it away.
         let is_password =

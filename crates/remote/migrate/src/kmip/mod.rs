@@ -237,7 +237,7 @@ impl Step {
         {
             Self {
                 action: Action::Fail,
-                note: "Keystead stores no certificates, templates and split keys".to_owned(),
+                note: "Keystead stores no templates, PGP keys and split keys".to_owned(),
                 ..step
             }
         } else {

@@ -58,7 +58,12 @@ fn the_stored_frame_lacks_the_secret_and_joins_with_it_to_the_object() {
         Item::enumeration(tags::OPAQUE_DATA_TYPE, 0x8000_0000),
         Item::bytes(tags::OPAQUE_DATA_VALUE, SECRET),
     ];
+    let certificate = [
+        Item::enumeration(tags::CERTIFICATE_TYPE, 1),
+        Item::bytes(tags::CERTIFICATE_VALUE, SECRET),
+    ];
     let cases = [
+        (ObjectType::Certificate, Item::structure(tags::CERTIFICATE, certificate)),
         (ObjectType::SymmetricKey, raw_key(vec![raw_value(SECRET)])),
         (ObjectType::SymmetricKey, transparent_key()),
         (ObjectType::SymmetricKey, wrapped_key(Vec::new())),
@@ -94,9 +99,9 @@ fn a_key_with_no_secret_or_with_room_for_a_second_is_refused() {
 }
 
 #[test]
-fn a_certificate_is_not_stored() {
-    let certificate = 1;
-    let fault = split(certificate, transparent_key()).err().unwrap();
+fn a_split_key_is_not_stored() {
+    let split_key = 5;
+    let fault = split(split_key, transparent_key()).err().unwrap();
     assert_eq!(fault.reason, Reason::FeatureNotSupported);
 }
 

@@ -46,6 +46,7 @@ pub(super) async fn register(call: &mut Call<'_>, mut payload: Fields) -> Respon
     attributes.add_from_creator(Fields::of(Item::structure(tags::KEY_VALUE, of_key_value))?)?;
     let (frame, secret) = Frame::split(&mut payload)?;
     payload.finish()?;
+    frame.check_cluster_version(&call.scope.own_view())?;
     let object = Object::new(frame, &secret, attributes, call.now)?;
     object.attributes.check_limits()?;
     let id = new_id()?;

@@ -7,6 +7,7 @@ use keystead_kmip_wire::ttlv::{Item, Value};
 use super::call::{Call, Response};
 use crate::fault::Fault;
 use crate::fields::{Fields, wrong_type};
+use crate::key_block::can_store;
 
 /// The versions 1.x that Keystead serves, the latest first.
 pub(crate) const MINOR_VERSIONS: [i32; 5] = [4, 3, 2, 1, 0];
@@ -56,9 +57,9 @@ pub(super) async fn query(call: &mut Call<'_>, mut payload: Fields) -> Response 
         response.extend(served.map(|one| Item::enumeration(tags::OPERATION, one.code())));
     }
     if functions.contains(&QUERY_OBJECTS) {
-        response.extend(
-            ObjectType::ALL.iter().map(|one| Item::enumeration(tags::OBJECT_TYPE, one.code())),
-        );
+        let view = call.scope.own_view();
+        let stored = ObjectType::ALL.iter().filter(|one| can_store(**one, &view));
+        response.extend(stored.map(|one| Item::enumeration(tags::OBJECT_TYPE, one.code())));
     }
     if functions.contains(&QUERY_SERVER_INFORMATION) {
         response.push(Item::text(tags::VENDOR_IDENTIFICATION, "Keystead"));

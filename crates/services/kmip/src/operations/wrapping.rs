@@ -149,6 +149,7 @@ fn needs_encoding() -> Fault {
 }
 
 fn not_wrappable() -> Fault {
-    let text = "An opaque object, or a key that was registered wrapped, cannot be wrapped.";
+    let text =
+        "A certificate, an opaque object, or a key that was registered wrapped, cannot be wrapped.";
     Fault::new(Reason::IllegalOperation, text)
 }
