@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	_ "google.golang.org/grpc/health" // skips nodes that are not ready
 	"google.golang.org/grpc/keepalive"
@@ -19,14 +21,17 @@ import (
 	kmsv1 "example/keystead/kms/v1"
 )
 
+// variable returns a variable without the line end that a value from a file often has.
+func variable(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
 // timedTokens gives each call a token that proves the access key for the next five minutes.
 type timedTokens struct{}
 
 func (timedTokens) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	now := time.Now().Unix()
-	proof := hmac.New(sha256.New, []byte(os.Getenv("AWS_SECRET_ACCESS_KEY")))
-	fmt.Fprintf(proof, "keystead timed token\n%s\n%d", os.Getenv("AWS_REGION"), now)
-	token := fmt.Sprintf("kt.%s.%d.%x", os.Getenv("AWS_ACCESS_KEY_ID"), now, proof.Sum(nil))
+	proof := hmac.New(sha256.New, []byte(variable("AWS_SECRET_ACCESS_KEY")))
+	fmt.Fprintf(proof, "keystead timed token\n%s\n%d", variable("AWS_REGION"), now)
+	token := fmt.Sprintf("kt.%s.%d.%x", variable("AWS_ACCESS_KEY_ID"), now, proof.Sum(nil))
 	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
@@ -40,14 +45,18 @@ func must[T any](value T, err error) T {
 }
 
 func main() {
-	tls := must(credentials.NewClientTLSFromFile(os.Getenv("AWS_CA_BUNDLE"), ""))
+	tls := must(credentials.NewClientTLSFromFile(variable("AWS_CA_BUNDLE"), ""))
 	config := must(os.ReadFile("service-config.json"))
 	// Pings find a node that hangs, so that its calls move to another one.
 	pings := keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
-	connection := must(grpc.NewClient(os.Getenv("KEYSTEAD_TARGET"),
+	// By default, a node that returns may stay unused for two minutes.
+	reconnects := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	reconnects.Backoff.MaxDelay = 2 * time.Second
+	connection := must(grpc.NewClient(variable("KEYSTEAD_TARGET"),
 		grpc.WithTransportCredentials(tls),
 		grpc.WithPerRPCCredentials(timedTokens{}),
 		grpc.WithDefaultServiceConfig(string(config)),
+		grpc.WithConnectParams(reconnects),
 		grpc.WithKeepaliveParams(pings)))
 	defer connection.Close()
 

@@ -11,12 +11,17 @@ import grpc
 from keystead.kms.v1 import cryptography_pb2, service_pb2_grpc
 
 
+def variable(name: str) -> str:
+    """Returns a variable without the line end that a value from a file often has."""
+    return os.environ[name].strip()
+
+
 def timed_token() -> str:
     """Returns a token that proves the access key for the next five minutes."""
     now = int(time.time())
-    message = f"keystead timed token\n{os.environ['AWS_REGION']}\n{now}"
-    proof = hmac.new(os.environ["AWS_SECRET_ACCESS_KEY"].encode(), message.encode(), "sha256")
-    return f"kt.{os.environ['AWS_ACCESS_KEY_ID']}.{now}.{proof.hexdigest()}"
+    message = f"keystead timed token\n{variable('AWS_REGION')}\n{now}"
+    proof = hmac.new(variable("AWS_SECRET_ACCESS_KEY").encode(), message.encode(), "sha256")
+    return f"kt.{variable('AWS_ACCESS_KEY_ID')}.{now}.{proof.hexdigest()}"
 
 
 def connect(get_token: Callable[[], str]) -> grpc.Channel:
@@ -26,7 +31,7 @@ def connect(get_token: Callable[[], str]) -> grpc.Channel:
         done([("authorization", f"Bearer {get_token()}")], None)
 
     credentials = grpc.composite_channel_credentials(
-        grpc.ssl_channel_credentials(pathlib.Path(os.environ["AWS_CA_BUNDLE"]).read_bytes()),
+        grpc.ssl_channel_credentials(pathlib.Path(variable("AWS_CA_BUNDLE")).read_bytes()),
         grpc.metadata_call_credentials(add_token),
     )
     options = [
@@ -35,8 +40,10 @@ def connect(get_token: Callable[[], str]) -> grpc.Channel:
         ("grpc.keepalive_time_ms", 10_000),
         ("grpc.http2.ping_timeout_ms", 5_000),
         ("grpc.http2.max_pings_without_data", 0),
+        # By default, a node that returns may stay unused for two minutes.
+        ("grpc.max_reconnect_backoff_ms", 2_000),
     ]
-    return grpc.secure_channel(os.environ["KEYSTEAD_TARGET"], credentials, options)
+    return grpc.secure_channel(variable("KEYSTEAD_TARGET"), credentials, options)
 
 
 def echo_lines(channel: grpc.Channel) -> None:

@@ -36,8 +36,12 @@ LINES_EACH_HOUR = 6
 FIRST_CERTIFICATE_HOURS = 36
 # How long the token of `keystead credentials token` lasts.
 FIXED_TOKEN_HOURS = 12
-# The longest pause of gRPC's libraries between two attempts to connect is two minutes.
-RECONNECT_SECONDS = 180
+# The examples try to connect every two seconds, and the one in Rust avoids a failed node for ten.
+RECONNECT_SECONDS = 30
+# After so long, gRPC's libraries would by default pause for over a minute between two attempts.
+OUTAGE_SECONDS = 130
+# docs/use/grpc.md says that a call gives up after about three seconds, not at its deadline.
+GIVING_UP_SECONDS = 6
 # docs/use/grpc.md promises 15 seconds. The rest is for a busy machine, and for the other calls.
 SLOWEST_LINE_SECONDS = 20
 BUILT = pathlib.Path(os.environ["KEYSTEAD_GRPC_EXAMPLES"])
@@ -109,11 +113,14 @@ class Days:
     def start(self, command, folder, variables):
         return self.stack.enter_context(LineClient(command, folder, variables))
 
+    def start_example(self, language, user_name):
+        copy = Example(language, BUILT / language)
+        variables = copy.variables | self.new_caller(user_name)
+        return self.start(copy.start_command, copy.sources, variables)
+
     def start_examples(self):
         for language in TOOLS:
-            copy = Example(language, BUILT / language)
-            variables = copy.variables | self.new_caller(language)
-            self.clients[language] = self.start(copy.start_command, copy.sources, variables)
+            self.clients[language] = self.start_example(language, user_name=language)
         self.clients["Rust"] = self.start(example("grpc"), BUILT, self.new_caller("Rust"))
 
     def start_control(self):
@@ -258,3 +265,28 @@ def test_three_days(days):
         )
         assert sum(by_node) >= calls
     assert max(days.slowest.values()) < SLOWEST_LINE_SECONDS, dict(days.slowest)
+
+
+def test_all_nodes_are_down_for_a_while(days):
+    """An example ends with a failed call, so a second copy of each calls during the outage."""
+    days.start_examples()
+    copies = {language: days.start_example(language, f"{language}-copy") for language in TOOLS}
+    days.echo(3)
+    for copy in copies.values():
+        copy.echo("hello")
+
+    days.cluster.kill()
+    outage_ends = time.monotonic() + OUTAGE_SECONDS
+    for language, copy in copies.items():
+        began = time.monotonic()
+        assert "unavailable" in copy.failure().lower(), language
+        seconds = time.monotonic() - began
+        print(f"{language}: a call gave up after {seconds:.1f} s")
+        assert seconds < GIVING_UP_SECONDS
+    time.sleep(outage_ends - time.monotonic())
+
+    days.cluster.start()
+    days.slowest.clear()
+    days.echo(1)
+    for language, seconds in days.slowest.items():
+        print(f"{language}: the first line after the outage took {seconds:.1f} s")

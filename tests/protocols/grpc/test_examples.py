@@ -5,18 +5,19 @@ import json
 import re
 import shutil
 import sys
+from unittest import mock
 
 import pytest
 from cluster.machine_clock import MachineClock, needs_libfaketime
 from support.certificates import Authority
 from support.grpc_examples import EXAMPLES, PAGE, TOOLS, Example
 from support.line_client import LineClient
-from support.node import REGION, Server, example, whole_lines
+from support.node import ACCOUNT, REGION, Server, example, whole_lines
 from support.oidc import AUDIENCE, Issuer
 from support.pages import blocks, page_text
 from support.people import new_user
 from support.policies import allow, policy, statement, text_of
-from support.sessions import new_role
+from support.sessions import new_role, trust
 
 ISSUER = Issuer("https://by-file.example.com")
 # Other projects use these numbers for options of their own.
@@ -80,6 +81,11 @@ def new_caller(server, *actions):
     }
 
 
+def with_line_ends(variables):
+    """The variables as they come from the files of a Secret."""
+    return {name: f"{value}\n" for name, value in variables.items()}
+
+
 def prepared(language, folder):
     if not shutil.which(TOOLS[language]):
         pytest.skip(f"{TOOLS[language]} is not installed")
@@ -109,11 +115,13 @@ def identities(server):
 def test_an_example(server, tmp_path, language):
     copy = prepared(language, tmp_path)
     copy.run(copy.build_commands)
-    check_example(copy.start_command, copy.sources, copy.variables | new_caller(server))
+    variables = copy.variables | with_line_ends(new_caller(server))
+    check_example(copy.start_command, copy.sources, variables)
 
 
 def test_the_example_in_python(server, python_example):
-    check_example(f"{sys.executable} main.py", python_example.sources, new_caller(server))
+    variables = with_line_ends(new_caller(server))
+    check_example(f"{sys.executable} main.py", python_example.sources, variables)
 
 
 def test_the_example_in_rust(server, tmp_path):
@@ -157,29 +165,55 @@ def test_the_values_on_the_page_give_its_token(python_example):
 
 @needs_libfaketime
 def test_the_session_of_a_role_is_renewed(python_example, tmp_path):
-    """A copy of the program that never renews shows that the first session really expires."""
     [program] = blocks(PAGE, ["python"])["Use and renew a role's session"]
-    (python_example.sources / "renewing.py").write_text(program)
-    never_renewing = program.replace("time.time() >= self.renew_at", "False")
-    (python_example.sources / "never_renewing.py").write_text(never_renewing)
+    (python_example.sources / "role.py").write_text(program)
     clock = MachineClock(tmp_path)
     server = start_server(tmp_path, clock.environment)
     role = new_role(server, allow(["kms:Encrypt", "kms:Decrypt"]))
-    variables = new_caller(server, "sts:AssumeRole") | clock.environment
-    variables["AWS_ROLE_ARN"] = role["Arn"]
+    variables = new_caller(server, "sts:AssumeRole") | {"AWS_ROLE_ARN": role["Arn"]}
+    variables = with_line_ends(variables) | clock.environment
 
-    def start(name):
-        return LineClient(f"{sys.executable} {name}", python_example.sources, variables)
+    def start():
+        return LineClient(f"{sys.executable} role.py", python_example.sources, variables)
 
-    with start("never_renewing.py") as control, start("renewing.py") as client:
-        control.echo("hello")
-        # The steps end before the first renewal, at it, after the first expiry, and after a pause.
-        for minutes in 0, 45, 10, 10, 180:
-            clock.advance(datetime.timedelta(minutes=minutes))
-            client.echo("hello")
-        _, *sessions = (identity["accessKeyId"] for identity in identities(server))
-        assert [sessions.index(session) for session in sessions] == [0, 0, 2, 2, 4]
-        assert "expired" in control.failure()
+    def run(*arguments):
+        done = server.run(*arguments, **clock.environment)
+        assert done.returncode == 0, done.stderr
+
+    def session_after(client, minutes):
+        """Lets time pass, and returns the session that the next call uses."""
+        clock.advance(datetime.timedelta(minutes=minutes))
+        client.echo("hello")
+        return identities(server)[-1]["accessKeyId"]
+
+    with start() as client, start() as early_client:
+        first = session_after(client, minutes=0)
+        assert session_after(client, minutes=0) == first
+
+        # A session that ends early fails until the next renewal, which is a minute away.
+        early_client.echo("hello")
+        run("account", "revoke-sessions", "--account", ACCOUNT, "--role", role["RoleName"])
+        assert "UNAUTHENTICATED" in early_client.failure()
+        second = session_after(client, minutes=1)
+        assert second != first
+        run("root-key", "rotate", "--yes")
+        assert session_after(client, minutes=1) != second
+
+        # A session that has expired during a pause is replaced before the call.
+        last = session_after(client, minutes=180)
+
+        # While renewals fail, the session serves until it expires.
+        nobody = trust(Effect="Deny")
+        now = clock.now().replace(tzinfo=None)
+        with mock.patch("botocore.auth.get_current_datetime", return_value=now):
+            iam = server.client("iam")
+            iam.update_assume_role_policy(RoleName=role["RoleName"], PolicyDocument=nobody)
+        for minutes in 1, 0, 57:
+            assert session_after(client, minutes) == last
+        assert client.error_text().count("The old session stays in use") == 2
+        clock.advance(datetime.timedelta(minutes=2))
+        last_error = client.failure().rpartition("Traceback")[2]
+        assert "UNAVAILABLE" in last_error and "PERMISSION_DENIED" in last_error, last_error
     assert server.stop() == 0
 
 

@@ -10,15 +10,20 @@ import keystead.kms.v1.DecryptRequest;
 import keystead.kms.v1.EncryptRequest;
 import keystead.kms.v1.KeyManagementServiceGrpc;
 
+/** Returns a variable without the line end that a value from a file often has. */
+String variable(String name) {
+  return Objects.requireNonNull(System.getenv(name), "set the variable " + name).strip();
+}
+
 /** Returns a token that proves the access key for the next five minutes. */
 String timedToken() throws GeneralSecurityException {
   var now = Instant.now().getEpochSecond();
-  var message = "keystead timed token\n" + System.getenv("AWS_REGION") + "\n" + now;
-  var secret = System.getenv("AWS_SECRET_ACCESS_KEY").getBytes(StandardCharsets.UTF_8);
+  var message = "keystead timed token\n" + variable("AWS_REGION") + "\n" + now;
+  var secret = variable("AWS_SECRET_ACCESS_KEY").getBytes(StandardCharsets.UTF_8);
   var hmac = Mac.getInstance("HmacSHA256");
   hmac.init(new SecretKeySpec(secret, "HmacSHA256"));
   var proof = HexFormat.of().formatHex(hmac.doFinal(message.getBytes(StandardCharsets.UTF_8)));
-  return "kt." + System.getenv("AWS_ACCESS_KEY_ID") + "." + now + "." + proof;
+  return "kt." + variable("AWS_ACCESS_KEY_ID") + "." + now + "." + proof;
 }
 
 /** Gives each call a new token. */
@@ -37,16 +42,19 @@ class TimedTokens extends CallCredentials {
 }
 
 void main() throws IOException {
-  var authority = new File(System.getenv("AWS_CA_BUNDLE"));
+  var authority = new File(variable("AWS_CA_BUNDLE"));
   var tls = TlsChannelCredentials.newBuilder().trustManager(authority).build();
   var config = Files.readString(Path.of("service-config.json"));
   var channel =
-      Grpc.newChannelBuilder(System.getenv("KEYSTEAD_TARGET"), tls)
+      Grpc.newChannelBuilder(variable("KEYSTEAD_TARGET"), tls)
           .defaultServiceConfig(new Gson().fromJson(config, Map.class))
           // Pings find a node that hangs, so that its calls move to another one.
           .keepAliveTime(10, TimeUnit.SECONDS)
           .keepAliveTimeout(5, TimeUnit.SECONDS)
           .build();
+  // By default, a node that returns may stay unused for two minutes.
+  var timer = ForkJoinPool.commonPool();
+  var reconnects = timer.scheduleAtFixedRate(channel::resetConnectBackoff, 2, 2, TimeUnit.SECONDS);
   var tokens = new TimedTokens();
   var kms = KeyManagementServiceGrpc.newBlockingStub(channel).withCallCredentials(tokens);
 
@@ -61,6 +69,7 @@ void main() throws IOException {
       IO.println(decrypted.getPlaintext().toStringUtf8());
     }
   } finally {
+    reconnects.cancel(false);
     channel.shutdownNow();
   }
 }
