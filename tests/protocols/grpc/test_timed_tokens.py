@@ -58,7 +58,7 @@ def node():
 
 @pytest.fixture
 def user(node):
-    return new_user(node, allow(["kms:ListKeys", "kms:GenerateRandom", "sts:AssumeRole"]))
+    return new_user(node, allow(["kms:ListKeys", "kms:GenerateRandom", "sts:*"]))
 
 
 def test_a_token_has_the_rights_of_its_access_key_until_that_is_deactivated(node, user):
@@ -100,6 +100,7 @@ def test_a_captured_token_works_in_no_other_region_or_protocol(node, user):
 def test_only_a_role_gives_a_longer_session(node, user):
     token, role = timed_token(user.access_key), new_role(node, allow("kms:ListKeys"))
     assert call(node, token, "sts:GetSessionToken")[0] == "PERMISSION_DENIED"
+    assert "with a timed token" in call(node, token, "sts:GetFederationToken", name="guest")[1]
     session = {"role_arn": role["Arn"], "role_session_name": "app"}
     assert call(node, token, "sts:AssumeRole", **session)[0] == "OK"
 

@@ -13,7 +13,7 @@ use keystead_auth::sessions::{Session, SessionHolder};
 use keystead_policy::{Action, action};
 use keystead_types::Principal;
 
-use super::{Operation, begin_session, issue_credentials, without_secrets};
+use super::{Operation, begin_session, issue_credentials, refuse_timed_token, without_secrets};
 use crate::query_call::QueryCall;
 
 const ACTION: Action = action!("sts:GetFederationToken");
@@ -38,6 +38,7 @@ impl Operation for sts::GetFederationTokenRequest {
         if call.caller.session.is_some() {
             return Err(messages::federation_requires_user());
         }
+        refuse_timed_token(call, Self::OPERATION)?;
         let principal = Principal::Federated {
             account: *account,
             name: name.into(),

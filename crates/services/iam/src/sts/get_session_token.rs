@@ -1,13 +1,12 @@
 //! GetSessionToken: temporary credentials of a user, or of the root of an account.
 
-use keystead_api::query::{Fault, FaultCode, messages};
+use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
-use keystead_auth::credentials::Credentials;
 use keystead_auth::sessions::SessionHolder;
 use keystead_types::Principal;
 
-use super::{Operation, issue_credentials, reject_mfa, without_secrets};
+use super::{Operation, issue_credentials, refuse_timed_token, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
@@ -31,12 +30,7 @@ impl Operation for sts::GetSessionTokenRequest {
         if call.caller.session.is_some() {
             return Err(messages::long_term_key_required());
         }
-        // This call needs no permission, so anybody who captures a token could make it last for hours.
-        if matches!(call.request.credentials, Credentials::TimedToken(_)) {
-            let text = "Cannot call GetSessionToken with a timed token. Compute a timed token for \
-                        each call, or call AssumeRole.";
-            return Err(Fault::new(FaultCode::AccessDenied, text));
-        }
+        refuse_timed_token(call, Self::OPERATION)?;
         let asked = duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = asked.unwrap_or(DEFAULT_DURATION_SECONDS);
         let (holder, valid_after, seconds) = match &call.caller.principal {

@@ -13,11 +13,12 @@ mod lookups;
 mod parameters;
 
 use futures::future::BoxFuture;
-use keystead_api::query::{self, Fault, STS_NAMESPACE, messages};
+use keystead_api::query::{self, Fault, FaultCode, STS_NAMESPACE, messages};
 use keystead_api::{Message, sts};
 use keystead_audit::{Event, Parameters};
 use keystead_auth::caller::Caller;
 use keystead_auth::certificate_session;
+use keystead_auth::credentials::Credentials;
 use keystead_auth::role_session::{SessionBuilder, source_access_key};
 use keystead_auth::sessions::{self, Session, SessionHolder};
 use keystead_policy::{Document, Kind};
@@ -169,6 +170,19 @@ fn without_secrets(credentials: &sts::Credentials) -> sts::Credentials {
 
 fn timestamp_in_whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
     keystead_api::Timestamp { nanos: 0, ..convert::to_timestamp(time) }
+}
+
+/// Whoever captures a timed token must not turn it into a session with its user's own rights, which
+/// would last for hours. The session of a role needs that role's trust.
+fn refuse_timed_token(call: &QueryCall<'_>, operation: &str) -> Result<(), Fault> {
+    if !matches!(call.request.credentials, Credentials::TimedToken(_)) {
+        return Ok(());
+    }
+    let text = format!(
+        "Cannot call {operation} with a timed token. Compute a timed token for each call, or call \
+         AssumeRole."
+    );
+    Err(Fault::new(FaultCode::AccessDenied, text))
 }
 
 /// Rejects a request with an MFA code, because Keystead has no MFA devices.
