@@ -120,7 +120,9 @@ class TestCreation:
     def test_the_old_name_of_the_spec(self, call, spec):
         usage = next((usage for its, usage in ALGORITHMS if its == spec), "SIGN_VERIFY")
         answer = call("CreateKey", CustomerMasterKeySpec=spec, KeyUsage=usage)
-        if spec in ELSEWHERE:
+        if spec not in enumeration("CustomerMasterKeySpec"):
+            assert answer.code == INVALID and "Use KeySpec" in answer.message
+        elif spec in ELSEWHERE:
             assert answer.code == UNSUPPORTED, answer.message
         else:
             check_metadata(answer.body["KeyMetadata"], spec, usage)

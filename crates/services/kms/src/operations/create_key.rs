@@ -215,6 +215,11 @@ impl CreateKey {
                         request. CustomerMasterKeySpec is deprecated.";
             return Err(Error::new(ErrorCode::ValidationException, text));
         }
+        // As in AWS's model, only a response has the specs after SM2 under the old name.
+        if input.customer_master_key_spec() > kms::CustomerMasterKeySpec::Sm2 {
+            let text = format!("CustomerMasterKeySpec cannot be {}. Use KeySpec.", self.spec);
+            return Err(Error::new(ErrorCode::ValidationException, text));
+        }
         let spec: KeySpec = parse_enum(self.spec)?;
         if !spec::lookup(spec).is_supported() {
             return Err(messages::unsupported_spec(spec));
