@@ -121,7 +121,7 @@ impl fmt::Display for Obstacle {
             Self::RelatedKeys => "it has related keys in other Regions, which have its material",
             Self::OtherMaterial => "the cluster has imported or generated other material for it",
             Self::OtherStoredKeys => {
-                "the cluster has other stored keys in their place: keep the source"
+                "the cluster has other stored keys in their place, or is too old for them: keep the source"
             }
         })
     }

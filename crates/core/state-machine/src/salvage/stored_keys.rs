@@ -11,12 +11,16 @@ use keystead_types::KeyId;
 use prost::Message;
 
 use super::{Loss, missing_materials};
-use crate::cluster_versions::SALVAGED_NAMES_VERSION;
-use crate::proto::{self, KvDetails, NameCount, StoredKeyRecord, StoredKeyUpdate};
+use crate::cluster_versions::{KMIP_CERTIFICATES_VERSION, SALVAGED_NAMES_VERSION};
+use crate::proto::{
+    self, KvDetails, NameCount, StoredKeyProtocol, StoredKeyRecord, StoredKeyUpdate,
+};
 use crate::stored_keys::{StoredKeys, may_share_name};
 use crate::view::View;
 
 const SALVAGED_BYTES_PER_COMMAND: usize = 128 * 1024;
+/// The details of a certificate begin with KMIP's tag for such an object.
+const KMIP_CERTIFICATE_TAG: [u8; 3] = [0x42, 0x00, 0x13];
 
 /// A stored key that is live in the other history, and that a client does not get here as it did there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,7 +172,10 @@ impl<'a> Sides<'a> {
                     Some(own) => own.kv_details().is_sidelined,
                     None => details.is_sidelined || self.would_displace_latest(record),
                 };
-                record.details = KvDetails { is_sidelined, ..details }.to_bytes();
+                // A version that arrives destroyed must not make a deleted path exist again.
+                let is_of_deleted_path = erased.is_some_and(|own| own.is_of_deleted_kv_path());
+                record.details =
+                    KvDetails { is_sidelined, is_of_deleted_path, ..details }.to_bytes();
                 record.revision += u64::from(is_sidelined != details.is_sidelined);
             } else if erased.is_none() {
                 record.names.retain(|name| self.take_name(name, &mut renamed));
@@ -219,6 +226,13 @@ impl View {
         self.cluster_version() >= SALVAGED_NAMES_VERSION
     }
 
+    /// A member that cannot read one object of KMIP fails each search that looks at it.
+    fn is_too_old_for(&self, record: &StoredKeyRecord) -> bool {
+        self.cluster_version() < KMIP_CERTIFICATES_VERSION
+            && record.protocol() == StoredKeyProtocol::Kmip
+            && record.details.starts_with(&KMIP_CERTIFICATE_TAG)
+    }
+
     /// Returns the live stored keys of a KMS key in `other` that this state has never had. Only if
     /// nothing else of the key is missing, it returns those that are erased here. So no salvage of a
     /// loss brings back what was erased on purpose.
@@ -255,6 +269,7 @@ impl View {
         let offered = BTreeSet::from_iter(offered.into_iter().map(|record| record.id.as_str()));
         let conflicting = other.stored_keys.live(key).filter(|record| {
             expected.has_other_value(key, record)
+                || self.is_too_old_for(record)
                 || (sides.has_erased_another(record) && !offered.contains(record.id.as_str()))
                 || (!self.settles_names() && sides.would_displace_latest(record))
         });

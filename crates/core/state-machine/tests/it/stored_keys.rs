@@ -379,3 +379,46 @@ fn an_erased_version_does_not_hide_the_loss_of_another_with_its_number() {
     }
     assert_eq!(record(&ours, "p?version=1").unwrap().ciphertext, b"theirs");
 }
+
+#[test]
+fn a_salvage_adds_no_certificate_before_cluster_version_14() {
+    let mut ours = TestNode::initialised();
+    ours.raise_version_to(13);
+    ours.run(create_key(1));
+    let mut theirs = TestNode::with_state(&ours.view);
+    theirs.raise_version();
+    let certificate = proto::NewStoredKey {
+        protocol: proto::StoredKeyProtocol::Kmip.into(),
+        details: vec![0x42, 0x00, 0x13, 1, 0, 0, 0, 0],
+        ..new("certificate", "web")
+    };
+    let added = vec![certificate, new("key", "disk")];
+    assert_eq!(theirs.run(change(ChangeStoredKeys { added, ..Default::default() })), done());
+    assert_eq!(ours.run(salvage(&ours, &theirs)), done());
+    assert!(record(&ours, "key").is_some() && record(&ours, "certificate").is_none());
+    assert_eq!(ours.view.losses(&theirs.view)[0].conflicting_stored_keys, ["certificate"]);
+    ours.raise_version();
+    assert_eq!(ours.run(salvage(&ours, &theirs)), done());
+    assert!(record(&ours, "certificate").is_some());
+}
+
+#[test]
+fn a_salvaged_version_of_a_deleted_path_stays_deleted() {
+    let mut ours = with_key();
+    ours.run(write(1, b"key"));
+    let theirs = TestNode::with_state(&ours.view);
+    let deletion = proto::StoredKeyUpdate {
+        id: "p?version=1".into(),
+        revision: 1,
+        names: vec!["p".into()],
+        details: proto::KvDetails { is_of_deleted_path: true, ..Default::default() }.to_bytes(),
+        is_destroyed: true,
+    };
+    let updated = vec![deletion];
+    assert_eq!(ours.run(change(ChangeStoredKeys { updated, ..Default::default() })), done());
+    ours.advance_clock(WAITING + DAY);
+    erase_due(&mut ours);
+    assert_eq!(ours.run(salvage(&ours, &theirs)), done());
+    let salvaged = record(&ours, "p?version=1").unwrap();
+    assert!(!salvaged.is_erased() && salvaged.is_of_deleted_kv_path());
+}

@@ -35,9 +35,11 @@ pub(super) fn find<'v>(
     }
 }
 
-/// Whether the path has a version, and was not deleted with its metadata since its last write.
+/// Whether the path has a version, and was not deleted with its metadata since its last write. A
+/// version that a salvage has put beside the others does not count.
 pub(super) fn exists(view: &View, key: KeyId, path: &str) -> bool {
-    view.stored_keys().kv_versions(key, path).any(|(_, record)| !record.is_of_deleted_kv_path())
+    let mut versions = view.stored_keys().kv_versions(key, path);
+    versions.any(|(_, record)| !record.is_of_deleted_kv_path() && !record.kv_details().is_sidelined)
 }
 
 /// Returns the number that `cas` must have. That is 0 unless the path exists.
