@@ -3,21 +3,15 @@
 
 use crate::common::*;
 use crate::regions::{KEY, REGION_A, REGION_B, TwoRegions, replicate};
-use keystead_state_machine::Command;
 use keystead_state_machine::proto::command::Operation;
-use keystead_state_machine::proto::{FailOver, RaiseVersion, ReplicateKey};
-
-fn raise_version(replica: &mut TestNode, version: u32) {
-    let operation = Operation::RaiseVersion(RaiseVersion { version });
-    assert_eq!(replica.apply_command(&Command { version, ..command(START_MS, operation) }), done());
-}
+use keystead_state_machine::proto::{FailOver, ReplicateKey};
 
 #[test]
 fn changes_discarded_by_failover_are_recorded_from_version_9() {
     for (version, is_recorded) in [(8, false), (9, true)] {
         let mut regions = TwoRegions::replicated();
-        raise_version(&mut regions.region_a, version);
-        raise_version(&mut regions.region_b, 9);
+        regions.region_a.raise_version_to(version);
+        regions.region_b.raise_version_to(9);
         regions.region_a.run(enable_rotation(KEY, 100));
         regions
             .region_b
@@ -35,8 +29,8 @@ fn a_replica_with_newer_policy_syntax_is_accepted_from_version_9() {
     let month = r#""Principal":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"2999-01"}}"#;
     for (part, version) in [(guest, 8), (guest, 9), (month, 8), (month, 9)] {
         let mut regions = TwoRegions::connected();
-        raise_version(&mut regions.region_a, 9);
-        raise_version(&mut regions.region_b, version);
+        regions.region_a.raise_version_to(9);
+        regions.region_b.raise_version_to(version);
         let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
         let rest = r#""Effect":"Allow","Action":"kms:*","Resource":"*""#;
         let policy = format!(r#"{{"Statement":{{{rest},{part}}}}}"#);
