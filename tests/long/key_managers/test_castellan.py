@@ -148,6 +148,7 @@ def test_a_value_that_is_too_large_raises(manager):
         "kv_path = schlüssel",
         "namespace = cloud",
         "kv_mountpoint = secret",
+        "kv_mountpoint = openstack/cinder",
         "kv_version = 1",
     ],
 )

@@ -159,6 +159,7 @@ UNALIKE = {
     "more": [
         *(',"data":{"k":3}', ',"options":[]', ',"options":"x"'),
         *(',"options":{"cas":false}', ',"options":{"cas":true}'),
+        *(',"options":{"cas":-0}', ',"options":{"cas":"0x0"}'),
     ],
     "end": ["} x", "}{}"],
     "headers": [
@@ -236,12 +237,25 @@ def test_a_change_that_is_not_made_has_a_status_that_castellan_notices(pair, nod
 
 def test_a_write_to_a_missing_mount_or_in_version_1_is_noticed(pair):
     """Castellan uses the mount `secret` unless its settings name another."""
-    status, reply = pair.ours.send("POST", "/secret/data/a", {"data": {}})
-    assert status == 412 and "no KV mount" in reply["errors"][0]
+    for path in "/secret/data/a", "/secret/a", "/a/keys/data/a", "//a/data/a", "/a%2Fdata%2Fa":
+        status, reply = pair.ours.send("POST", path, {"data": {}})
+        assert status == 412 and "no KV mount" in reply["errors"][0]
+    assert pair.ours.status("/transit/data/a") == 404
     status, reply = pair.ours.send("POST", f"/{pair.name}/a", {"key": "k"})
     assert status == 412 and "KV version 2" in reply["errors"][0]
     for method, path in ("GET", "/secret/data/a"), ("POST", "/secret/encrypt/a"):
         assert pair.ours.send(method, path)[0] == 404
+
+
+def test_terraform_may_write_metadata_that_changes_nothing(pair):
+    defaults = {"max_versions": 0, "cas_required": False, "delete_version_after": "0s"}
+    for vault in pair.bao, pair.ours:
+        vault.write(f"/{pair.name}/data/a", data={"k": 1})
+        for body in {}, defaults, {"custom_metadata": {}}:
+            assert pair.send(vault, "PUT", "metadata/a", body)[0] == 204
+    for body in {"custom_metadata": {"owner": "ann"}}, {"delete_version_after": "1h"}:
+        assert pair.send(pair.ours, "PUT", "metadata/a", body)[0] == 412
+    assert pair.send(pair.ours, "PUT", "metadata/missing", {})[0] == 412
 
 
 def test_pages_of_a_list_end(pair):

@@ -129,6 +129,17 @@ impl<'a> Scope<'a> {
         step: Step<'_>,
         plan: PlanOfChange<'_, T, F>,
     ) -> Result<T, F> {
+        self.change_relying_on(step, None, plan).await
+    }
+
+    /// Like [`Self::change`]. The plan may also update the stored key `relied_on`, but only so that it
+    /// stays as it is. That needs no permission, and makes the change stale if that key has changed.
+    pub async fn change_relying_on<T: Send, F: ServiceError>(
+        &self,
+        step: Step<'_>,
+        relied_on: Option<&str>,
+        plan: PlanOfChange<'_, T, F>,
+    ) -> Result<T, F> {
         let context = self.next_context()?;
         let plan: Plan<'_, T, F> = &|caller, view, event| {
             self.authorise(&context, step, (caller, view), event)?;
@@ -139,6 +150,7 @@ impl<'a> Scope<'a> {
             let has_own_action = [action::HIDE, action::DESTROY].contains(&step.action);
             let update = if has_own_action { step.action } else { action::UPDATE };
             let updated = change.updated.iter().map(|one| (update, &one.id));
+            let updated = updated.filter(|(_, id)| Some(id.as_str()) != relied_on);
             let others = Vec::from_iter(added.chain(updated).filter(|(_, id)| *id != step.id));
             for (action, id) in &others {
                 self.check(&context, Step { action: *action, id, ..step }, (caller, view), event)?;
@@ -167,8 +179,8 @@ impl<'a> Scope<'a> {
             || (is_full && change.updated.iter().any(grows_large))
         {
             let text = format!(
-                "The KMS key has room for {most} stored keys, with {most} KiB in all. An operator \
-                 can raise quotas.stored_keys_per_key."
+                "The KMS key has room for {most} stored keys, with {most} KiB in all. Destroyed \
+                 keys count for 30 days. An operator can raise quotas.stored_keys_per_key."
             );
             return Err(Error::new(ErrorCode::LimitExceededException, text));
         }

@@ -13,12 +13,12 @@ pub(crate) struct Fault {
     /// Set if an operation of KMS has failed, and so the audit trail has the error.
     pub code: Option<ErrorCode>,
     /// Set if Vault refuses the request too, so that a write of KV keeps this status.
-    pub is_as_in_vault: bool,
+    pub keeps_status: bool,
 }
 
 impl Fault {
     pub fn new(status: u16, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), code: None, is_as_in_vault: false }
+        Self { status, message: message.into(), code: None, keeps_status: false }
     }
 
     pub fn invalid(message: impl Into<String>) -> Self {
@@ -26,8 +26,8 @@ impl Fault {
     }
 
     #[must_use]
-    pub fn like_vault(self) -> Self {
-        Self { is_as_in_vault: true, ..self }
+    pub fn keeping_status(self) -> Self {
+        Self { keeps_status: true, ..self }
     }
 
     /// Returns the error that the audit trail records for a refused input.
@@ -64,7 +64,7 @@ impl From<Error> for Fault {
             ErrorCode::ThrottlingException => (429, cause.to_owned()),
             _ => (error.http_status(), cause.to_owned()),
         };
-        Self { status, message, code: Some(error.code()), is_as_in_vault: false }
+        Self { status, message, code: Some(error.code()), keeps_status: false }
     }
 }
 

@@ -154,6 +154,7 @@ impl Fields {
 
 /// One parameter, which the request may lack. It is read, refused, or ignored for a reason.
 #[must_use]
+#[derive(Clone)]
 pub(crate) struct Field {
     name: &'static str,
     value: Option<Value>,
@@ -164,10 +165,6 @@ pub(crate) struct Field {
 impl Field {
     pub fn name(&self) -> &'static str {
         self.name
-    }
-
-    pub fn is_flag(&self) -> bool {
-        self.value.as_ref().is_some_and(Value::is_boolean)
     }
 
     pub fn is_repeated_in_all(&self, items: &[Value]) -> bool {

@@ -101,6 +101,7 @@ groups! {
     KvScan { scan }
     KvWrite { data, options }
     KvOptions { cas }
+    KvSettings { max_versions, cas_required, delete_version_after, custom_metadata, metadata_cas, metadata_cas_required }
     KvVersions { versions }
     KvImport { version, data, created_time, deletion_time, destroyed }
     Health { activecode, sealedcode }

@@ -3,10 +3,12 @@
 use std::io::Write;
 
 use bytes::Bytes;
+use http::Method;
 use http::request::Parts;
 use keystead_api::Error;
 use keystead_auth::context::RequestContext;
 use keystead_auth::transit_input::TRANSIT_PROTOCOL;
+use keystead_state_machine::proto::MountRecord;
 use keystead_types::RequestId;
 use serde_json::{Map, Value, json};
 
@@ -105,26 +107,26 @@ pub async fn serve(
         context.credentials = tokens::credentials(token);
     }
     let call = Call::new(services, context);
-    // The mount decides the status of any failure, so it is found first.
-    let kv_mount = match kv::mount_in(&head.method, &path) {
-        Some(name) => Box::pin(call.kv_mount(name)).await,
-        None => Ok(None),
+    // The status of any failure depends on the addressee, so that is found first.
+    let addressee = find_addressee(&call, &head.method, &path).await;
+    let is_kv_write = match addressee {
+        Ok(Addressee::KvMount(_)) | Err(_) => failed_writes::is_kv_write(&head.method, whole_path),
+        Ok(Addressee::MisdirectedKvWrite(_)) => true,
+        Ok(Addressee::Other { .. }) => false,
     };
-    let may_be_kv = !matches!(kv_mount, Ok(None));
     let answer = async {
+        let addressee = addressee?;
         let body = body?;
-        let (verb, mut fields) = read(services, head, &body, may_be_kv)?;
-        let request = match kv_mount? {
-            Some(mount) => {
-                let request = KvRequest::read(mount, (head, verb), &path, &mut fields, &body)?;
+        let is_kv = matches!(addressee, Addressee::KvMount(_));
+        let (verb, mut fields) = read(services, head, &body, is_kv)?;
+        let request = match addressee {
+            Addressee::KvMount(mount) => {
+                let request = KvRequest::read(*mount, head, verb, &path, &mut fields, &body)?;
                 Request::Kv(Box::new(request))
             }
-            None => {
-                let is_mount = call.is_mount(path.first().copied().unwrap_or_default()).await?;
-                if !is_mount && let Some(cause) = failed_writes::misdirection(&call, head, &path) {
-                    return Err(Fault::new(404, cause));
-                }
-                Request::read(&call, verb, (&path, is_mount), &mut fields)?
+            Addressee::MisdirectedKvWrite(cause) => return Err(Fault::new(404, cause)),
+            Addressee::Other { is_transit_mount } => {
+                Request::read(&call, verb, (&path, is_transit_mount), &mut fields)?
             }
         };
         drop(body);
@@ -147,12 +149,34 @@ pub async fn serve(
         }
         Err(fault) => call.refuse(fault).await,
     };
-    if (may_be_kv && failed_writes::is_kv_write(&head.method, whole_path))
-        || failed_writes::misdirection(&call, head, &path).is_some()
+    Reply::of_fault(if is_kv_write { failed_writes::with_noticed_status(fault) } else { fault })
+}
+
+/// What the path of a request names.
+enum Addressee {
+    KvMount(Box<MountRecord>),
+    /// No route matches, and this is the likely cause.
+    MisdirectedKvWrite(&'static str),
+    Other {
+        is_transit_mount: bool,
+    },
+}
+
+async fn find_addressee(
+    call: &Call<'_>,
+    method: &Method,
+    path: &[&str],
+) -> Result<Addressee, Error> {
+    if let Some(name) = kv::mount_in(method, path)
+        && let Some(mount) = Box::pin(call.kv_mount(name)).await?
     {
-        return Reply::of_fault(failed_writes::with_noticed_status(fault));
+        return Ok(Addressee::KvMount(Box::new(mount)));
     }
-    Reply::of_fault(fault)
+    let is_transit_mount = call.is_mount(path.first().copied().unwrap_or_default()).await?;
+    if !is_transit_mount && let Some(cause) = failed_writes::misdirection(call, method, path) {
+        return Ok(Addressee::MisdirectedKvWrite(cause));
+    }
+    Ok(Addressee::Other { is_transit_mount })
 }
 
 fn read(
@@ -180,8 +204,8 @@ fn read(
 
 fn read_kv_body(head: &Parts, body: &[u8], query: Fields) -> Result<Fields, Fault> {
     Fields::of_body(body, query, parameters::is_known).map_err(|fault| {
-        let is_like_vault =
-            !headers::is_form(&head.headers) && failed_writes::is_no_json_for_vault(body);
-        if is_like_vault { fault.like_vault() } else { fault }
+        let keeps_status =
+            !headers::is_form(&head.headers) && failed_writes::vault_also_rejects_json(body);
+        if keeps_status { fault.keeping_status() } else { fault }
     })
 }

@@ -46,9 +46,9 @@ impl Hiding {
             ))
         };
         match numbers.filter(|numbers| numbers.len() <= MAX_VERSIONS_PER_REQUEST) {
-            Some(numbers) if numbers.is_empty() => Err(refusal().like_vault()),
+            Some(numbers) if numbers.is_empty() => Err(refusal().keeping_status()),
             Some(numbers) => Ok(Self { path, numbers, hides }),
-            None if items.iter().any(is_word) => Err(refusal().like_vault()),
+            None if items.iter().any(is_word) => Err(refusal().keeping_status()),
             None => Err(refusal()),
         }
     }

@@ -8,6 +8,7 @@ mod hiding;
 mod import;
 mod listing;
 mod reading;
+mod settings;
 mod versions;
 mod writing;
 
@@ -66,6 +67,9 @@ enum Route {
     Write(Write),
     Hide(Hiding),
     Import(Import),
+    ConfirmSettings {
+        path: String,
+    },
     DeletePath {
         path: String,
     },
@@ -75,7 +79,8 @@ enum Route {
 impl KvRequest {
     pub fn read(
         mount: MountRecord,
-        (head, verb): (&Parts, Verb),
+        head: &Parts,
+        verb: Verb,
         path: &[&str],
         fields: &mut Fields,
         body: &[u8],
@@ -110,6 +115,10 @@ impl KvRequest {
             (Verb::Read, [_, "config"]) => Route::ReadConfig,
             (Verb::Read, [_, "metadata", rest @ ..]) => {
                 Route::ReadMetadata { path: checked(rest)? }
+            }
+            (Verb::Write, [_, "metadata", rest @ ..]) => {
+                settings::require_defaults(fields.take())?;
+                Route::ConfirmSettings { path: checked(rest)? }
             }
             (Verb::Delete, [_, "metadata", rest @ ..]) => {
                 // Vault deletes nothing here. Other routes take `a/` for `a`, and this one must not.
@@ -162,6 +171,7 @@ impl KvRequest {
             Route::Write(write) => write.run(&scope).await,
             Route::Hide(hiding) => hiding.run(&scope).await,
             Route::Import(import) => import.run(&scope).await,
+            Route::ConfirmSettings { path } => settings::confirm(&scope, &path).await,
             Route::DeletePath { path } => deletion::delete_path(&scope, &path).await,
             Route::List(listing) => listing.run(&scope).await,
         }

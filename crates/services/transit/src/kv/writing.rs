@@ -1,11 +1,14 @@
 //! Writes the next version of a path, with the given data or with a patch of the latest version.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use keystead_api::{ErrorCode, ExactJson, messages};
 use keystead_state_machine::View;
-use keystead_state_machine::proto::KvDetails;
-use keystead_stored_keys::{MAX_SECRET_BYTES, Scope, Step, Use, action};
+use keystead_state_machine::proto::{
+    ChangeStoredKeys, KvDetails, StoredKeyRecord, StoredKeyUpdate,
+};
+use keystead_stored_keys::{MAX_SECRET_BYTES, Scope, Step, Use, action, update_of};
 use keystead_types::KeyId;
 use serde_json::json;
 
@@ -39,7 +42,7 @@ pub(super) fn exact_data(body: &[u8]) -> Result<Vec<u8>, Fault> {
         // Vault makes an object of a list, and of null. It keeps no other value.
         Some(ExactJson::Array(_)) => Err(refusal()),
         Some(value) if is_null(&value) => Err(refusal()),
-        _ => Err(refusal().like_vault()),
+        _ => Err(refusal().keeping_status()),
     }
 }
 
@@ -58,9 +61,11 @@ fn text_within_limit(data: &ExactJson) -> Result<Vec<u8>, Fault> {
 }
 
 fn read_cas(cas: Field) -> Result<Option<u32>, Fault> {
-    // Vault takes a flag for 0 or 1, and refuses what else is refused here.
-    let is_flag = cas.is_flag();
-    cas.number().map_err(|fault| if is_flag { fault } else { fault.like_vault() })
+    let text = cas.clone().word()?.unwrap_or_default();
+    // Vault reads more forms of a number, such as `false` and `0x0`. It refuses these for certain.
+    let is_wrong_number = text.parse::<f64>().is_ok_and(|number| number != 0.0);
+    let is_word = text.starts_with(char::is_alphabetic) && text.parse::<bool>().is_err();
+    cas.number().map_err(|fault| Fault { keeps_status: is_wrong_number || is_word, ..fault })
 }
 
 impl Write {
@@ -94,7 +99,12 @@ impl Write {
             };
             let change = versions::addition(&self.path, version, &ciphertext, KvDetails::default());
             let step = Step { event_name: "WriteKvVersion", action: action::CREATE, id: &id };
-            match scope.change(step, &|_| Ok::<_, Fault>((change.clone(), ()))).await {
+            let base_id = id_of(&self.path, current);
+            let plan = |view: &View| {
+                let updated = Vec::from_iter(self.guard(view, scope.key, current)?);
+                Ok::<_, Fault>((ChangeStoredKeys { updated, ..change.clone() }, ()))
+            };
+            match scope.change_relying_on(step, Some(&base_id), &plan).await {
                 Err(fault) if fault.code == Some(ErrorCode::AlreadyExistsException) => continue,
                 result => result?,
             }
@@ -115,11 +125,11 @@ impl Write {
     fn current_and_next(&self, view: &View, key: KeyId) -> Result<(u32, u32), Fault> {
         let current = versions::latest_number(view, key, &self.path);
         if self.is_patch && current == 0 {
-            return Err(Fault::new(404, "").like_vault());
+            return Err(Fault::new(404, "").keeping_status());
         }
         if self.expected_version.is_some_and(|expected| expected != current) {
             let text = "check-and-set parameter did not match the current version";
-            return Err(Fault::invalid(text).like_vault());
+            return Err(Fault::invalid(text).keeping_status());
         }
         versions::check_room(view, key, &self.path)?;
         let highest =
@@ -128,19 +138,41 @@ impl Write {
         Ok((current, next.ok_or_else(|| Fault::invalid("the path has no further version"))?))
     }
 
+    /// A patch and a write with `cas` rely on the latest version, whose number was `base`. Returns an
+    /// update that leaves that version as it is. With it, neither this write nor a deletion of the
+    /// path can commit on a View that lacks the other.
+    fn guard(&self, view: &View, key: KeyId, base: u32) -> Result<Option<StoredKeyUpdate>, Fault> {
+        if base == 0 || !(self.is_patch || self.expected_version.is_some()) {
+            return Ok(None);
+        }
+        // This fails if the path was deleted meanwhile. A later write has taken the new number.
+        self.current_and_next(view, key)?;
+        if self.is_patch {
+            readable_version(view, key, &self.path, base)?;
+        }
+        let record = versions::find(view, key, &self.path, base);
+        Ok(record.filter(|record| !record.is_erased()).map(|record| update_of(record)))
+    }
+
     /// Fetches a version, and applies the patch to it.
     async fn patched(&self, scope: &Scope<'_>, number: u32) -> Result<Vec<u8>, Fault> {
-        let base = scope
-            .fetch((&id_of(&self.path, number), Use::Fetch), &|view| {
-                let found = versions::find(view, scope.key, &self.path, number);
-                let readable =
-                    found.filter(|one| !one.is_destroyed() && one.kv_details().hidden_ms == 0);
-                readable.cloned().ok_or_else(|| Fault::new(404, "").like_vault())
-            })
-            .await?;
+        let select = |view: &View| readable_version(view, scope.key, &self.path, number);
+        let base = scope.fetch((&id_of(&self.path, number), Use::Fetch), &select).await?;
         let parse = |text: &[u8]| ExactJson::parse(text).ok_or_else(messages::internal);
         text_within_limit(&merge(Some(parse(&base.secret)?), parse(&self.data)?))
     }
+}
+
+fn readable_version(
+    view: &View,
+    key: KeyId,
+    path: &str,
+    number: u32,
+) -> Result<Arc<StoredKeyRecord>, Fault> {
+    let found = versions::find(view, key, path, number);
+    let readable =
+        found.filter(|record| !record.is_destroyed() && record.kv_details().hidden_ms == 0);
+    readable.cloned().ok_or_else(|| Fault::new(404, "").keeping_status())
 }
 
 /// Applies a merge patch, as RFC 7386 defines it.
