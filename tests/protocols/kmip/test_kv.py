@@ -148,14 +148,29 @@ def test_a_deletion_with_metadata_needs_its_option_and_can_be_undone(cluster, no
     assert {key["State"] for key in stored_keys(node, mount.alias)} == {"Destroyed"}
     with pytest.raises(exceptions.InvalidPath):
         mount.read(other, "1")
-    done(node, "stored-key", "restore", mount.alias, "1?version=2")
+    assert "has no value" in run(node, "stored-key", "restore", mount.alias, "1?version=1").stderr
+    assert "warning" not in run(node, "stored-key", "restore", mount.alias, "1?version=2").stderr
     assert mount.read(other, "1") == "b"
     with pytest.raises(exceptions.InvalidRequest, match="check-and-set"):
         mount.write(node, "1", "c", cas=0)
     delete(mount)
     assert mount.write(other, "1", "c", cas=0) == 3
-    done(node, "stored-key", "restore", mount.alias, "1?version=1")
+    assert "kv rollback" in run(node, "stored-key", "restore", mount.alias, "1?version=1").stderr
     assert [mount.read(other, "1", version) for version in (None, 1)] == ["c", "a"]
+
+
+@pytest.mark.parametrize("method", ["PATCH", "POST"])
+def test_a_write_that_builds_on_a_version_does_not_outlast_its_deletion(cluster, node, method):
+    mount = Mount(node, "--allow-destroy")
+    first, second = (Vault(one.endpoint, mount.token, one.authority) for one in cluster.nodes[:2])
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for number in range(25):
+            data = f"/{mount.name}/data/{number}"
+            first.write(data, data={"key": "old"})
+            writing = pool.submit(first.send, method, data, {"data": {}, "options": {"cas": 1}})
+            assert second.send("DELETE", f"/{mount.name}/metadata/{number}")[0] == 204
+            assert writing.result()[0] in (200, 400, 404)
+            assert first.send("GET", data)[0] == 404
 
 
 def test_a_refused_enrolment_creates_nothing(node):

@@ -224,7 +224,18 @@ impl StoredKeysApi<'_> {
                 // The versions of a KV path share its name.
                 let shares_name =
                     keystead_kmip::is_object(record) && holders.any(|one| one.id != id);
+                let path = record.kv_version().map(|(path, _)| path);
+                let latest =
+                    path.and_then(|it| view.stored_keys().latest_kv_version(scope.key, it));
+                let latest_is_destroyed =
+                    latest.is_some_and(|(_, latest)| latest.id != id && latest.is_destroyed());
+                let is_replaced = record.is_of_deleted_kv_path()
+                    && latest.is_some_and(|(_, latest)| {
+                        latest.id != id && latest.created_ms >= record.destroyed_ms
+                    });
                 let output = json!({
+                    "LatestIsDestroyed": latest_is_destroyed,
+                    "IsReplaced": is_replaced,
                     "HasChanged": !updated.is_empty(),
                     "SharesName": shares_name,
                     "IsHidden": record.kv_details().hidden_ms != 0,

@@ -127,7 +127,8 @@ impl Api {
     }
 
     async fn exchange(&self, method: Method, path: &str, body: Bytes) -> Result<Reply> {
-        // A path in KV may have these, and a URL may not. Release 0.6.0 refuses any other escape.
+        // A path in KV may have these, and a URL may not. Nothing else is escaped, because release
+        // 0.6.0 refuses every escape.
         let path = path.replace('<', "%3C").replace('>', "%3E").replace('`', "%60");
         let request = Request::builder().method(method).uri(format!("{}/v1/{path}", self.address));
         let mut request = request.body(Full::new(body))?;

@@ -89,6 +89,16 @@ pub async fn run(StoredKeyArguments { endpoint, command }: StoredKeyArguments) -
                     "warning: another stored key has the same name. Locate gives the newer one first.",
                 );
             }
+            if answer["LatestIsDestroyed"] == true {
+                eprint_line(
+                    "warning: the latest version of this path is destroyed, so the path has no value. Restore that version too.",
+                );
+            }
+            if answer["IsReplaced"] == true {
+                eprint_line(
+                    "warning: a client has written this path since its deletion, and clients get that version. `bao kv rollback -mount=MOUNT -version=NUMBER PATH` makes this one the latest.",
+                );
+            }
             if answer["IsHidden"] == true {
                 eprint_line(
                     "warning: a client has deleted this version. It stays hidden until `bao kv undelete -mount=MOUNT -versions=NUMBER PATH`.",

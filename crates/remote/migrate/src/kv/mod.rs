@@ -47,6 +47,11 @@ pub(super) async fn run(
     print_line(
         "\nDeleted and destroyed versions bring only their numbers. The source is only read.",
     )?;
+    if arguments.plan {
+        print_line(
+            "The plan fetches no key, so it has not checked that each version fits into a stored key.",
+        )?;
+    }
     if !settings.is_empty() {
         print_escaped(&format!("The mount loses {}.", settings.join(", ")))?;
     }
