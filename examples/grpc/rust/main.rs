@@ -7,7 +7,8 @@ use keystead_client::kms::{DecryptRequest, EncryptRequest};
 use keystead_client::{AccessKey, Connection, Credentials};
 
 fn variable(name: &str) -> Result<String, String> {
-    std::env::var(name).map_err(|_| format!("set the variable {name}"))
+    let value = std::env::var(name).map_err(|_| format!("set the variable {name}"))?;
+    Ok(value.trim().to_owned())
 }
 
 #[allow(clippy::print_stdout)]
