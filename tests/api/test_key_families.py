@@ -14,7 +14,7 @@ from support.families import (
     has_public_key,
 )
 from api.families_requests import USES, Case
-from api.families_world import call, generated, keys, own
+from api.families_world import Boto3, call, generated, keys, own
 
 pytestmark = [pytest.mark.matrix, pytest.mark.one_node]
 
@@ -97,7 +97,7 @@ class TestCreation:
             assert answer.code == UNSUPPORTED, answer.message
         elif (spec, usage) in ALGORITHMS:
             assert answer.code == "OK", answer.message
-            check_metadata(answer.body["KeyMetadata"], spec, usage)
+            check_metadata(call, answer.body["KeyMetadata"], spec, usage)
         else:
             said = f"KeyUsage {usage} is not compatible with KeySpec {spec}"
             assert (answer.code, answer.message) == (INVALID, said)
@@ -106,7 +106,7 @@ class TestCreation:
     def test_no_usage(self, call, spec):
         answer = call("CreateKey", KeySpec=spec)
         if spec == "SYMMETRIC_DEFAULT":
-            check_metadata(answer.body["KeyMetadata"], spec, "ENCRYPT_DECRYPT")
+            check_metadata(call, answer.body["KeyMetadata"], spec, "ENCRYPT_DECRYPT")
         elif spec in ELSEWHERE:
             assert answer.code in {INVALID, UNSUPPORTED}
         else:
@@ -125,14 +125,14 @@ class TestCreation:
         elif spec in ELSEWHERE:
             assert answer.code == UNSUPPORTED, answer.message
         else:
-            check_metadata(answer.body["KeyMetadata"], spec, usage)
+            check_metadata(call, answer.body["KeyMetadata"], spec, usage)
 
 
 @pytest.mark.parametrize("spec, usage", ALGORITHMS)
 class TestDescription:
     def test_metadata(self, call, keys, spec, usage):
         metadata = call.ok("DescribeKey", KeyId=keys(spec, usage).id)["KeyMetadata"]
-        check_metadata(metadata, spec, usage)
+        check_metadata(call, metadata, spec, usage)
 
     def test_public_key(self, call, keys, spec, usage):
         key = keys(spec, usage)
@@ -142,7 +142,7 @@ class TestDescription:
             return
         assert answer.body.pop("KeyId") == key.arn
         assert answer.body.pop("PublicKey")
-        assert answer.body.pop("CustomerMasterKeySpec") == spec
+        assert answer.body.pop("CustomerMasterKeySpec", None) == old_name(call, spec)
         listed = {LISTED_AS[usage]: ALGORITHMS[spec, usage]}
         assert answer.body == {"KeySpec": spec, "KeyUsage": usage} | listed
 
@@ -152,11 +152,16 @@ class TestDescription:
         assert not status.get("KeyRotationEnabled", False)
 
 
-def check_metadata(metadata, spec, usage):
+def old_name(call, spec):
+    """Prowler reads only the old name. Earlier clients of gRPC have no number for a later spec."""
+    is_in_model = spec in enumeration("CustomerMasterKeySpec")
+    return spec if is_in_model or isinstance(call.wire, Boto3) else None
+
+
+def check_metadata(call, metadata, spec, usage):
     """Spec and usage, and exactly the algorithms that go with them."""
     assert (metadata["KeySpec"], metadata["KeyUsage"]) == (spec, usage)
-    # Prowler reads only the old name, also for the specs that AWS's model lacks there.
-    assert metadata["CustomerMasterKeySpec"] == spec
+    assert metadata.get("CustomerMasterKeySpec") == old_name(call, spec)
     assert (metadata["KeyState"], metadata["Origin"]) == ("Enabled", "AWS_KMS")
     lists = {name: metadata[name] for name in LISTED_AS.values() if name in metadata}
     assert lists == {LISTED_AS[usage]: ALGORITHMS[spec, usage]}

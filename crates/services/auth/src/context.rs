@@ -49,7 +49,7 @@ pub struct RequestContext {
     /// Whether the request has crossed a network without TLS.
     pub came_in_clear: bool,
     pub client: ClientInfo,
-    /// The format of the body, for the services of [`crate::json_service`].
+    /// The format of the body.
     pub wire: Wire,
     /// Set if the client sent an id by which a retry can be recognised.
     pub invocation: Option<Invocation>,

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use http::Response;
-use keystead_api::{Error, ErrorCode};
+use keystead_api::{Error, ErrorCode, Wire};
 use keystead_audit::AuditTrail;
 use keystead_auth::context::RequestContext;
 use keystead_auth::credentials::Credentials;
@@ -31,6 +31,7 @@ pub(super) async fn serve(
     info: &ConnectionInfo,
 ) -> Response<Body> {
     let head = &request.received.head;
+    context.wire = Wire::Proto;
     context.credentials = match &info.cert_identity {
         Some(certified) => Credentials::Certificate(certified.clone()),
         None => bearer_credentials(

@@ -149,8 +149,9 @@ impl Operation for CreateKey {
         let expected = preview_key(&call.view, &command);
         let command = propose::command(call, command.into())?;
         call.describe_change(|event| {
-            let expected =
-                expected.map(|key| metadata::key_metadata(&key, call.region.name(), &call.view));
+            let expected = expected.map(|key| {
+                metadata::key_metadata(&key, call.region.name(), &call.view, call.request.wire)
+            });
             let arn = KeyArn { region: call.region.name().clone(), account, id };
             event.set_response(Parameters::new().message("keyMetadata", expected.as_ref()));
             event.add_key(arn);
@@ -176,7 +177,8 @@ impl Operation for CreateKey {
         let view = call.view_after_change();
         let id = created.key.as_ref().and_then(proto::KeyRef::key_id);
         let key = id.and_then(|id| view.key(&id)).ok_or_else(messages::internal)?;
-        let key_metadata = Some(metadata::key_metadata(key, call.region.name(), &view));
+        let key_metadata =
+            Some(metadata::key_metadata(key, call.region.name(), &view, call.request.wire));
         Ok(kms::CreateKeyResponse { key_metadata })
     }
 

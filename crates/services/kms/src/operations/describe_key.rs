@@ -25,8 +25,12 @@ impl Operation for DescribeKey {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        let key_metadata =
-            Some(metadata::key_metadata(call.key(0)?, call.region.name(), &call.view));
+        let key_metadata = Some(metadata::key_metadata(
+            call.key(0)?,
+            call.region.name(),
+            &call.view,
+            call.request.wire,
+        ));
         Ok(kms::DescribeKeyResponse { key_metadata })
     }
 

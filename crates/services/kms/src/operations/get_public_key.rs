@@ -38,7 +38,7 @@ impl Operation for GetPublicKey {
         Ok(kms::GetPublicKeyResponse {
             key_id: Some(call.key_arn(key).to_string()),
             public_key: Some(Bytes::copy_from_slice(public_key.der())),
-            customer_master_key_spec: customer_master_key_spec(key),
+            customer_master_key_spec: customer_master_key_spec(key, call.request.wire),
             key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
             key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
             encryption_algorithms: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),

@@ -1,12 +1,17 @@
 //! Builds `KeyMetadata` for CreateKey and DescribeKey. GetPublicKey uses some of the helpers too.
 
-use keystead_api::kms;
+use keystead_api::{Wire, kms};
 use keystead_crypto::spec;
 use keystead_region::convert;
 use keystead_state_machine::{Backend, Key, View};
 use keystead_types::{KeyArn, KeyState, Origin, Region, UnixMillis};
 
-pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {
+pub(super) fn key_metadata(
+    key: &Key,
+    region: &Region,
+    view: &View,
+    wire: Wire,
+) -> kms::KeyMetadata {
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
     let store = key.backing_key.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
     let names = algorithm_names(key);
@@ -22,7 +27,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         deletion_date: key.deletion_at.map(convert::to_timestamp),
         origin: convert::enum_number(kms::OriginType::from_text(key.origin.as_str())),
         key_manager: convert::enum_number(kms::KeyManagerType::from_text(key.manager.as_str())),
-        customer_master_key_spec: customer_master_key_spec(key),
+        customer_master_key_spec: customer_master_key_spec(key, wire),
         key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
         encryption_algorithms: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),
         signing_algorithms: enum_values(&names, kms::SigningAlgorithmSpec::from_text),
@@ -70,9 +75,12 @@ fn pending_window_days(key: &Key) -> Option<i32> {
     waits.then(|| i32::try_from(key.pending_window_days).ok()).flatten()
 }
 
-/// Returns the key spec as the deprecated `CustomerMasterKeySpec`.
-pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
-    convert::enum_number(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
+/// Returns the key spec as the deprecated `CustomerMasterKeySpec`. The protos of gRPC's clients have
+/// no number for the specs after SM2.
+pub(super) fn customer_master_key_spec(key: &Key, wire: Wire) -> Option<i32> {
+    let spec = kms::CustomerMasterKeySpec::from_text(key.spec.as_str());
+    let is_known = |spec: &_| wire != Wire::Proto || *spec <= kms::CustomerMasterKeySpec::Sm2;
+    convert::enum_number(spec.filter(is_known))
 }
 
 /// Returns the expiration model of an imported key; `None` while any key material is missing.

@@ -170,7 +170,12 @@ fn build_response(
         ..Key::clone(primary)
     };
     Ok(kms::ReplicateKeyResponse {
-        replica_key_metadata: Some(metadata::key_metadata(&replica, &region, &call.view)),
+        replica_key_metadata: Some(metadata::key_metadata(
+            &replica,
+            &region,
+            &call.view,
+            call.request.wire,
+        )),
         replica_policy: Some(put_key_policy::policy_or_default(&input.policy, primary.account)),
         replica_tags: input.tags.clone(),
     })
