@@ -247,6 +247,11 @@ def test_a_write_to_a_missing_mount_or_in_version_1_is_noticed(pair):
         assert pair.ours.send(method, path)[0] == 404
 
 
+def test_the_refusal_of_a_huge_write_announces_the_end_of_its_connection(pair):
+    reply = pair.ours.request("POST", f"/{pair.name}/data/a", {"data": {"k": "k" * 1_100_000}})
+    assert (reply.status, reply.headers["Connection"]) == (412, "close")
+
+
 def test_terraform_may_write_metadata_that_changes_nothing(pair):
     defaults = {"max_versions": 0, "cas_required": False, "delete_version_after": "0s"}
     for vault in pair.bao, pair.ours:

@@ -21,7 +21,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderMap, Response, StatusCode, header};
+use http::{HeaderMap, Response, StatusCode, Version, header};
 use keystead_auth::request_body::{body_error, serialization_error};
 use keystead_grpc::{StandardServices, error_to_status, framing, is_standard_path};
 use keystead_kms::registry::Registry;
@@ -168,6 +168,9 @@ impl Service for Frontend {
                     let permit = info.request_permits.clone().acquire_owned().await;
                     let (detached, is_known) =
                         (self.detached_requests.clone(), request.body().has_known_caller);
+                    // HTTP/1 cannot go on after a body that was not read. A client that does not
+                    // learn this loses its next request.
+                    let must_close = body.is_err() && request.version() != Version::HTTP_2;
                     let request = HttpRequest::new(request, body.map_err(body_error));
                     let answering = async move {
                         let _permit = permit;
@@ -181,7 +184,7 @@ impl Service for Frontend {
                         if !is_known && info.throttle_connection.has_account() {
                             response.extensions_mut().insert(KnownCaller);
                         }
-                        if self.should_client_reconnect(response.status()) {
+                        if must_close || self.should_client_reconnect(response.status()) {
                             response.extensions_mut().insert(CloseConnection);
                         }
                         response
