@@ -42,6 +42,7 @@ SERVED = [
 NOT_SERVED = {
     "templates": './/ObjectType[@value="Template"]',
     "the template of an earlier case": './/AttributeValue[@value="Template"]',
+    "PKCS #12": './/KeyFormatType[@value="PKCS_12"]',
     "PGP keys": './/ObjectType[@value="PGPKey"]',
     "rights by user name": ".//Authentication",
     "undo": './/BatchErrorContinuationOption[@value="Undo"]',
@@ -106,6 +107,8 @@ def what_is_not_served(root):
             return "other algorithms"
         if operation == "CreateKeyPair" and not {"RSA", "2048"} <= given:
             return "other algorithms"
+    if any(name.endswith("Certificate Identifier") for name in values(root, ".//AttributeName")):
+        return "attributes from within a certificate"
     is_rsa = "RSA" in values(requests, ".//CryptographicAlgorithm")
     if operations & {"Encrypt", "Decrypt"} and (
         is_rsa or values(requests, ".//BlockCipherMode") - {"CBC", "GCM"}

@@ -49,7 +49,7 @@ const RULES: &[Rule] = {
         one(tags::CRYPTOGRAPHIC_LENGTH, Integer, Creator),
         many(tags::CRYPTOGRAPHIC_PARAMETERS, Structure),
         one(tags::CRYPTOGRAPHIC_DOMAIN_PARAMETERS, Structure, Creator),
-        one(tags::CERTIFICATE_TYPE, Enumeration, Server),
+        one(tags::CERTIFICATE_TYPE, Enumeration, Creator),
         one(tags::DIGEST, Structure, Server),
         // It is kept, but IAM's policies decide.
         one(tags::OPERATION_POLICY_NAME, Text, Client),

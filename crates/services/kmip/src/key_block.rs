@@ -168,7 +168,8 @@ impl Frame {
             }
         }
         if let Some(value) = self.value.child(tags::CERTIFICATE_TYPE) {
-            attributes.set(tags::CERTIFICATE_TYPE, value.clone());
+            let attribute = Attribute::standard(tags::CERTIFICATE_TYPE, value.clone());
+            attributes.add_unless_repeated(attribute)?;
         }
         // Attributes can be read without the KMS key, and the digest of a password would give it away.
         let is_password =
