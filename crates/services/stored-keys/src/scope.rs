@@ -179,8 +179,8 @@ impl<'a> Scope<'a> {
             || (is_full && change.updated.iter().any(grows_large))
         {
             let text = format!(
-                "The KMS key has room for {most} stored keys, with {most} KiB in all. Destroyed \
-                 keys count for 30 days. An operator can raise quotas.stored_keys_per_key."
+                "The KMS key has room for {most} stored keys, with {most} KiB in all. An operator \
+                 can raise quotas.stored_keys_per_key. Destroyed keys count for 30 days."
             );
             return Err(Error::new(ErrorCode::LimitExceededException, text));
         }
