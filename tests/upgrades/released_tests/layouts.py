@@ -14,6 +14,11 @@ LONG = "only the release's long checks ran them, with other builds or large serv
 VERSION = "they assert the release's own version or cluster version"
 REFERENCE = "they compare all commands or metrics with the release's manual, so any addition fails"
 EXAMPLES = "they must know each example in today's help, so any new command fails"
+RUST_EXAMPLE = "they run this checkout's example for gRPC, in place of the release's"
+RUNS_OF_RUST_EXAMPLE = [
+    "grpc/test_examples.py::test_the_example_in_rust",
+    "grpc/test_examples.py::test_the_example_in_rust_with_the_token_of_a_pod",
+]
 ALL_METRICS = (
     "monitoring/test_prometheus.py::test_names_are_as_prometheus_recommends_and_the_old_ones_stay"
 )
@@ -71,6 +76,7 @@ class OneProject(Layout):
                 "cli/test_examples.py::test_on_a_development_node",
                 "cli/test_examples.py::test_on_a_server",
             ],
+            RUST_EXAMPLE: [f"protocols/{test}" for test in RUNS_OF_RUST_EXAMPLE],
             "they run the tests of an earlier release": ["upgrades/test_released_tests.py"],
         }
 
@@ -126,6 +132,7 @@ class ProjectPerFolder(Layout):
                 *(f"cluster/{test}" for test in AUDITED_UPGRADES + DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["conformance/test_reference.py", ALL_METRICS],
+            RUST_EXAMPLE: RUNS_OF_RUST_EXAMPLE,
             "after the other tests of its file, it also fails with the program 0.5.0": [
                 "conformance/test_audit_commands.py::TestFiles::test_several_files_are_merged"
             ],
