@@ -131,14 +131,22 @@ def test_all_paths_of_a_kv_mount_move_in_pages(node, bao, mount):
 
 
 def test_a_source_that_ignores_after_ends_its_list_without_a_warning(node, mount):
-    """A KV mount of Keystead does so as Vault does."""
-    source = Vault(node.endpoint, enrol_mount(node, mount), node.authority)
+    own = Vault(node.endpoint, enrol_mount(node, mount), node.authority)
     for path in "a", "b":
-        source.write(f"/{mount}/data/{path}", data={"path": path})
-    assert "after" in source.send("GET", f"/{mount}/metadata/?list=true&after=b")[1]["warnings"][0]
-    done = migrate_kv(node, source, mount, "--plan", VAULT_CACERT=str(node.authority))
+        own.write(f"/{mount}/data/{path}", data={"path": path})
+    ignored = []
+
+    def like_vault(path, status, reply):
+        if "after=" not in path:
+            return status, reply
+        ignored.append(path)
+        warnings = ["Endpoint ignored these unrecognized parameters: [after]"]
+        return 200, own.send("LIST", f"/{mount}/metadata")[1] | {"warnings": warnings}
+
+    with altered(own, like_vault) as source:
+        done = migrate_kv(node, source, mount, "--plan")
     assert done.returncode == 0 and "warning" not in done.stderr, done.stderr
-    assert planned(done, "Path") == ["a", "b"]
+    assert ignored and planned(done, "Path") == ["a", "b"]
 
 
 @contextlib.contextmanager
