@@ -33,7 +33,7 @@ impl StoredKeyRecord {
         }
     }
 
-    /// Whether this version was deleted with the metadata of its path, and nobody has restored it.
+    /// Returns whether `DELETE metadata/PATH` has destroyed this version, and it is still destroyed.
     pub fn is_of_deleted_kv_path(&self) -> bool {
         self.is_destroyed() && self.kv_details().is_of_deleted_path
     }

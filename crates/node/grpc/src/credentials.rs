@@ -81,7 +81,7 @@ fn read_timed_token(token: &str) -> Result<TimedToken, AuthenticationError> {
     })
 }
 
-/// Refuses a credential that would not expire if somebody captured it.
+/// Returns the error for a long-term credential, which gRPC does not accept.
 fn wrong_kind(cause: &str) -> AuthenticationError {
     AuthenticationError::unrecognised_client(format!(
         "{cause} For gRPC, compute a timed token from the access key, as the manual's page on gRPC \

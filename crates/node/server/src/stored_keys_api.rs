@@ -226,7 +226,7 @@ impl StoredKeysApi<'_> {
                     keystead_kmip::is_object(record) && holders.any(|one| one.id != id);
                 let path = record.kv_version().map(|(path, _)| path);
                 let latest =
-                    path.and_then(|it| view.stored_keys().latest_kv_version(scope.key, it));
+                    path.and_then(|path| view.stored_keys().latest_kv_version(scope.key, path));
                 let latest_is_destroyed =
                     latest.is_some_and(|(_, latest)| latest.id != id && latest.is_destroyed());
                 let is_replaced = record.is_of_deleted_kv_path()

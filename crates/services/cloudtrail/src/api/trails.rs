@@ -43,7 +43,7 @@ pub(super) fn list(service: &CloudTrail, account: AccountId) -> Vec<Trail> {
     let region = service.region.name();
     let view = service.region.view();
     let current: BTreeSet<String> =
-        service.members().iter().map(|one| trail_name(&one.member.name)).collect();
+        service.members().iter().map(|server| trail_name(&server.member.name)).collect();
     let recorded = view.audit().trails().map(|trail| &trail.name).filter(|name| !name.is_empty());
     let mut names = current.clone();
     names.extend(recorded.map(|name| trail_name(name)));
@@ -59,7 +59,7 @@ pub(super) fn list(service: &CloudTrail, account: AccountId) -> Vec<Trail> {
 pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeTrails) -> Value {
     let region = service.region.name();
     let wanted = input.trail_name_list.as_deref().unwrap_or_default();
-    let is_wanted = |trail: &Trail| wanted.is_empty() || wanted.iter().any(|one| trail.is(one));
+    let is_wanted = |trail: &Trail| wanted.is_empty() || wanted.iter().any(|name| trail.is(name));
     let trails = list(service, account).into_iter().filter(is_wanted);
     let trails = trails.filter_map(|Trail { name, arn, .. }| {
         let location = &service.delivery.as_ref()?.location;

@@ -172,8 +172,8 @@ fn timestamp_in_whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
     keystead_api::Timestamp { nanos: 0, ..convert::to_timestamp(time) }
 }
 
-/// Whoever captures a timed token must not turn it into a session with its user's own rights, which
-/// would last for hours. The session of a role needs that role's trust.
+/// Rejects a timed token. Otherwise an attacker could exchange a stolen five-minute token for a
+/// session that lasts for hours. AssumeRole accepts the token, because a trust policy guards it.
 fn refuse_timed_token(call: &QueryCall<'_>, operation: &str) -> Result<(), Fault> {
     if !matches!(call.request.credentials, Credentials::TimedToken(_)) {
         return Ok(());

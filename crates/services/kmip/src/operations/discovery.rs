@@ -58,8 +58,10 @@ pub(super) async fn query(call: &mut Call<'_>, mut payload: Fields) -> Response 
     }
     if functions.contains(&QUERY_OBJECTS) {
         let view = call.scope.own_view();
-        let stored = ObjectType::ALL.iter().filter(|one| can_store(**one, &view));
-        response.extend(stored.map(|one| Item::enumeration(tags::OBJECT_TYPE, one.code())));
+        let stored = ObjectType::ALL.iter().filter(|object_type| can_store(**object_type, &view));
+        response.extend(
+            stored.map(|object_type| Item::enumeration(tags::OBJECT_TYPE, object_type.code())),
+        );
     }
     if functions.contains(&QUERY_SERVER_INFORMATION) {
         response.push(Item::text(tags::VENDOR_IDENTIFICATION, "Keystead"));

@@ -62,7 +62,7 @@ pub(super) async fn metadata(scope: &Scope<'_>, path: &str) -> Result<Output, Fa
     let view: Arc<View> = scope.read(step, &|view| Ok::<_, Fault>(view.clone())).await?;
     let latest = versions::latest_number(&view, scope.key, path);
     let mut records = BTreeMap::from_iter(view.stored_keys().kv_versions(scope.key, path));
-    // The latest version is deleted in a path that exists only if somebody has restored an older one.
+    // A restore of an older version can leave the latest one deleted. The reply still lists that one.
     records.retain(|number, record| *number == latest || !record.is_of_deleted_kv_path());
     let ends = records.first_key_value().zip(records.last_key_value());
     let ((&oldest, first), (_, last)) = ends.ok_or_else(|| Fault::new(404, ""))?;
