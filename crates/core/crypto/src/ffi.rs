@@ -394,6 +394,9 @@ pub(crate) fn ed25519ph_verify(
 /// SHAKE256 (FIPS 202) of an input that comes in parts.
 pub(crate) struct Shake256(NonNull<EVP_MD_CTX>);
 
+// SAFETY: the value is the only owner of the context, which AWS-LC does not tie to a thread.
+unsafe impl Send for Shake256 {}
+
 impl Shake256 {
     pub(crate) fn new() -> Result<Self, CryptoError> {
         // SAFETY: the function has no preconditions.

@@ -32,12 +32,22 @@ impl Prehash {
 
     /// Begins ML-DSA's mu (FIPS 204, algorithm 7) for a SubjectPublicKeyInfo, without a context.
     pub fn for_ml_dsa(public_key: &[u8]) -> Result<Self, OperationError> {
+        Self::for_ml_dsa_with_context(public_key, &[])
+    }
+
+    /// Like [`Self::for_ml_dsa`], with a context of at most 255 bytes.
+    pub fn for_ml_dsa_with_context(
+        public_key: &[u8],
+        context: &[u8],
+    ) -> Result<Self, OperationError> {
+        let context_len = u8::try_from(context.len()).map_err(|_| OperationError::InvalidLength)?;
         let mut of_key = Shake256::new()?;
         of_key
             .update(public_key.get(ML_DSA_KEY_OFFSET..).ok_or(OperationError::InvalidPublicKey)?)?;
         let mut mu = Shake256::new()?;
         mu.update(&of_key.finish()?)?;
-        mu.update(&[0, 0])?;
+        mu.update(&[0, context_len])?;
+        mu.update(context)?;
         Ok(Self(Hasher::Mu(mu)))
     }
 
