@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Returns a client that calls only `endpoint`.
-    fn at(&self, endpoint: Uri) -> Self {
+    pub(crate) fn at(&self, endpoint: Uri) -> Self {
         let route = Route { machines: [].into(), ..self.route.clone() };
         Self::in_region(endpoint, self.region.clone(), self.credentials.clone()).with_route(route)
     }

@@ -1,6 +1,7 @@
 //! Finds the credentials for a client, in the order of the `aws` command.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use http::Uri;
@@ -35,6 +36,14 @@ impl Client {
 
     /// Like [`Self::from_environment`], for an endpoint that was found before.
     pub async fn from_environment_at(endpoint: &KmsEndpoint) -> Result<Self> {
+        Self::from_environment_among(endpoint, &[]).await
+    }
+
+    /// Like [`Self::from_environment_at`]. Any of `machines` may stand in for the endpoint, to give a role.
+    pub(crate) async fn from_environment_among(
+        endpoint: &KmsEndpoint,
+        machines: &[Uri],
+    ) -> Result<Self> {
         let is_from_profile = endpoint.origin == Origin::Profile;
         let region = SigningRegion::from_environment(is_from_profile)?;
         let endpoint = endpoint.url.clone();
@@ -43,7 +52,11 @@ impl Client {
         if use_variables && let Some(credentials) = Credentials::from_variables()? {
             return Ok(Self::in_region(endpoint, region, credentials));
         }
-        let sts = Sts::OfEnvironment { kms: endpoint.clone(), is_from_profile };
+        let sts = Sts::OfEnvironment {
+            kms: endpoint.clone(),
+            is_from_profile,
+            machines: machines.into(),
+        };
         let chain = CredentialChain { files: settings::shared_files()?, sts, region: &region };
         let name = settings::profile_name();
         let credentials = match Box::pin(chain.find(&name, use_variables)).await {
@@ -88,6 +101,7 @@ enum Sts {
     OfEnvironment {
         kms: Uri,
         is_from_profile: bool,
+        machines: Arc<[Uri]>,
     },
     /// AWS's STS is never called.
     OfAws,
@@ -174,11 +188,11 @@ impl CredentialChain<'_> {
             let is_from_profile = self.is_kms_of_profile(&endpoint);
             let role = RoleToAssume {
                 role_arn,
+                route: self.route_to(&endpoint),
                 endpoint,
                 is_from_profile,
                 session_name,
                 duration_seconds: None,
-                route: Route::default(),
             };
             let found = match role.assume_with_token_file(Path::new(&file)).await {
                 Err(error) if !Path::new(&file).exists() => bail!(NoSource(format!("{error:#}"))),
@@ -215,8 +229,10 @@ impl CredentialChain<'_> {
     async fn assume_role(&self, source: Credentials, role: &Section) -> Result<Credentials> {
         let endpoint = self.sts().await?;
         let is_from_profile = self.is_kms_of_profile(&endpoint);
-        let client =
-            Client::in_region(endpoint, self.region.clone(), source).with_failover(is_from_profile);
+        let route = self.route_to(&endpoint);
+        let client = Client::in_region(endpoint, self.region.clone(), source)
+            .with_failover(is_from_profile)
+            .with_route(route);
         ensure!(
             !role.has(Setting::MfaSerial),
             NoSource("it has mfa_serial, and Keystead has no MFA".into())
@@ -234,7 +250,16 @@ impl CredentialChain<'_> {
     }
 
     fn is_kms_of_profile(&self, endpoint: &Uri) -> bool {
-        matches!(&self.sts, Sts::OfEnvironment { kms, is_from_profile: true } if kms == endpoint)
+        matches!(&self.sts, Sts::OfEnvironment { kms, is_from_profile: true, .. } if kms == endpoint)
+    }
+
+    fn route_to(&self, sts: &Uri) -> Route {
+        match &self.sts {
+            Sts::OfEnvironment { machines, .. } if machines.contains(sts) => {
+                Route { machines: machines.clone(), ..Route::default() }
+            }
+            _ => Route::default(),
+        }
     }
 
     async fn sts(&self) -> Result<Uri> {

@@ -7,6 +7,7 @@ use keystead_background::spawn_blocking;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use crate::guest;
 use crate::profile_setting::Setting;
 use crate::sections::Section;
 use crate::shared_files::variable;
@@ -51,7 +52,13 @@ impl Credentials {
         let (program, arguments) = words.split_first().context("credential_process is empty")?;
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null()).stderr(Stdio::inherit());
-        let output = spawn_blocking(move || command.output()).await?;
+        let output = match guest::current() {
+            Some(guest) => {
+                command.env_clear().envs(&guest.variables);
+                (guest.run_process)(command).await
+            }
+            None => spawn_blocking(move || command.output()).await?,
+        };
         let output = output.with_context(|| format!("run credential_process {program}"))?;
         let printed = Zeroizing::new(output.stdout);
         ensure!(output.status.success(), "credential_process {program} failed: {}", output.status);

@@ -14,7 +14,7 @@ use crate::transport::{error_code, may_be_done};
 /// For this long after an answer, a machine gets calls without a trial connection.
 const RECENT: Duration = Duration::from_secs(2);
 /// The errors with which a node says that it cannot serve, in AWS JSON and in the Query protocol.
-const OUTAGES: [&str; 5] = [
+pub(crate) const OUTAGES: [&str; 5] = [
     "KMSInternalException",
     "ServiceUnavailableException",
     "InternalFailure",

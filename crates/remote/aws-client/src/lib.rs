@@ -1,5 +1,5 @@
-//! A KMS and STS client that the CLI and the gateways use. It finds its endpoint and credentials in
-//! the same way as the AWS tools.
+//! A KMS and STS client that the CLI, the gateways and the PKCS#11 module use. It finds its endpoint
+//! and credentials in the same way as the AWS tools.
 #![forbid(unsafe_code)]
 
 mod client;
@@ -10,8 +10,11 @@ mod credentials;
 mod endpoint_check;
 pub mod endpoints;
 mod failover;
+pub mod guest;
+pub mod hedging;
 mod iam;
 pub mod machines;
+pub mod node_pool;
 pub mod profile;
 pub mod profile_config;
 pub mod profile_folder;
@@ -30,6 +33,8 @@ mod warning;
 pub use client::{Client, UnfinishedChange, mark_unfinished, now, signed_post};
 pub use credentials::Credentials;
 pub use route::{Route, Trust};
-pub use transport::{ServiceError, error_code, json_string_field, may_be_done};
+pub use transport::{
+    ServiceError, error_code, has_rejected_credentials, json_string_field, may_be_done,
+};
 pub use unsigned::call_unsigned;
 pub use warning::show_warnings_with;

@@ -109,7 +109,7 @@ pub fn endpoints() -> Result<Vec<Uri>> {
         return Ok(Vec::new());
     };
     let mut urls = vec![own];
-    for machine in read(Path::new(folder))? {
+    for machine in read(Path::new(&folder))? {
         let url = parse_endpoint(&machine.url())?;
         if !machine.is_removed && !urls.contains(&url) {
             urls.push(url);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::guest;
 use crate::warning::warn;
 
 /// Names the folder for commands that have no `--profile`.
@@ -38,8 +39,9 @@ pub(crate) fn select(option: Option<&str>) -> Option<&'static str> {
     selected.as_deref()
 }
 
-pub(crate) fn selected() -> Option<&'static str> {
-    SELECTED.get()?.as_deref()
+pub(crate) fn selected() -> Option<String> {
+    let Some(guest) = guest::current() else { return SELECTED.get()?.clone() };
+    guest.profile.as_ref().map_or_else(of_variable, |name| is_folder(name).then(|| name.clone()))
 }
 
 /// Returns the folder of this command, also if the command calls no API of AWS.
@@ -61,19 +63,19 @@ pub(crate) fn replaces(variable: &str) -> bool {
 /// Returns the CA of the selected folder, or else the value of `AWS_CA_BUNDLE`.
 pub(crate) fn ca_bundle() -> Option<PathBuf> {
     match selected() {
-        Some(folder) => Some(Path::new(folder).join(CA_FILE)),
-        None => std::env::var_os("AWS_CA_BUNDLE").map(PathBuf::from),
+        Some(folder) => Some(Path::new(&folder).join(CA_FILE)),
+        None => guest::var_os("AWS_CA_BUNDLE").map(PathBuf::from),
     }
 }
 
 /// The name of a profile in `~/.aws/config` may have a slash, too.
-fn is_folder(name: &str) -> bool {
+pub fn is_folder(name: &str) -> bool {
     name.contains('/') && Path::new(name).join(CONFIG_FILE).exists()
 }
 
 /// Returns the folder that the variable names. An empty value names none.
 pub fn of_variable() -> Option<String> {
-    std::env::var(VARIABLE).ok().filter(|folder| !folder.is_empty())
+    guest::var(VARIABLE).filter(|folder| !folder.is_empty())
 }
 
 fn warn_of_competing_variables() {

@@ -9,14 +9,15 @@ use std::sync::OnceLock;
 use anyhow::{Context, Result, ensure};
 use http::Uri;
 
-use crate::profile_folder;
 use crate::profile_setting::Setting;
 use crate::sections::Mistake;
 use crate::shared_files::{SharedFiles, variable};
 use crate::warning::warn;
+use crate::{guest, profile_folder};
 
 static OPTIONS: OnceLock<Options> = OnceLock::new();
 
+#[derive(Clone, Default)]
 struct Options {
     profile: Option<String>,
     region: Option<String>,
@@ -47,8 +48,14 @@ pub fn select_for_login(profile: &str) {
     OPTIONS.get_or_init(|| Options { profile: Some(profile.into()), region: None, is_login: true });
 }
 
-pub(crate) fn profile_option() -> Option<&'static str> {
-    OPTIONS.get()?.profile.as_deref()
+fn options() -> Options {
+    let Some(guest) = guest::current() else { return OPTIONS.get().cloned().unwrap_or_default() };
+    let profile = guest.profile.clone().or_else(profile_folder::selected);
+    Options { profile, region: guest.region.clone(), is_login: false }
+}
+
+pub(crate) fn profile_option() -> Option<String> {
+    options().profile
 }
 
 fn profile_variable() -> Option<String> {
@@ -56,7 +63,7 @@ fn profile_variable() -> Option<String> {
 }
 
 pub(crate) fn profile_name() -> String {
-    let named = profile_option().map(str::to_owned).or_else(profile_variable);
+    let named = profile_option().or_else(profile_variable);
     named.unwrap_or_else(|| "default".into())
 }
 
@@ -83,13 +90,13 @@ pub(crate) fn has_credentials_in_variables() -> bool {
 
 /// Whether every setting of the profile must apply, so that one that does not work is an error.
 pub(crate) fn is_profile_binding() -> bool {
-    OPTIONS.get().is_some_and(|options| options.profile.is_some() && !options.is_login)
+    let options = options();
+    options.profile.is_some() && !options.is_login
 }
 
 /// Returns the Region of the option or of a variable.
 pub(crate) fn given_region() -> Option<String> {
-    let option = OPTIONS.get().and_then(|options| options.region.clone());
-    option.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"))
+    options().region.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"))
 }
 
 /// Returns the Region of the option, of a variable or of the profile.

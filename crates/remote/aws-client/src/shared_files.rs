@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use zeroize::Zeroizing;
 
-use crate::profile_folder;
 use crate::profile_setting::Setting;
 use crate::sections::{self, File, Mistake, Section};
 use crate::warning::warn;
+use crate::{guest, profile_folder};
 
 pub(crate) struct SharedFiles {
     /// By the words of their headers.
@@ -23,7 +23,7 @@ pub(crate) struct SharedFiles {
 impl SharedFiles {
     pub(crate) fn read() -> Result<Self> {
         if let Some(folder) = profile_folder::selected() {
-            return Self::read_available().with_folder(folder);
+            return Self::read_available().with_folder(&folder);
         }
         Ok(Self::parse(&read_if_present(config_path())?, &read_if_present(credentials_path())?))
     }
@@ -142,7 +142,7 @@ pub(crate) fn credentials_path() -> Result<PathBuf> {
 }
 
 fn path_in(variable: &str, default: &str) -> Result<PathBuf> {
-    let path = PathBuf::from(std::env::var_os(variable).unwrap_or_else(|| default.into()));
+    let path = PathBuf::from(guest::var_os(variable).unwrap_or_else(|| default.into()));
     match path.to_str() {
         Some(text) if !path.exists() => expand_home(expand_variables(text).into()),
         _ => expand_home(path),
@@ -157,9 +157,9 @@ fn expand_variables(text: &str) -> String {
         let in_braces = part.strip_prefix('{').and_then(|rest| rest.split_once('}'));
         let end = part.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let (name, rest) = in_braces.unwrap_or(part.split_at(end.unwrap_or(part.len())));
-        match std::env::var(name) {
-            Ok(value) => expanded.extend([value.as_str(), rest]),
-            Err(_) => expanded.extend(["$", part]),
+        match guest::var(name) {
+            Some(value) => expanded.extend([value.as_str(), rest]),
+            None => expanded.extend(["$", part]),
         }
     }
     expanded
@@ -168,7 +168,7 @@ fn expand_variables(text: &str) -> String {
 /// Replaces a leading `~` by the home directory.
 pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf> {
     let Ok(below_home) = path.strip_prefix("~") else { return Ok(path) };
-    Ok(Path::new(&std::env::var_os("HOME").context("HOME is not set")?).join(below_home))
+    Ok(Path::new(&guest::var_os("HOME").context("HOME is not set")?).join(below_home))
 }
 
 /// Replaces bytes that are not UTF-8, so that a comment in Latin-1 does not hide the settings.
@@ -194,7 +194,7 @@ pub(crate) fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
 
 /// Returns an environment variable, unless it is empty or the folder of a profile replaces it.
 pub(crate) fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty() && !profile_folder::replaces(name))
+    guest::var(name).filter(|value| !value.is_empty() && !profile_folder::replaces(name))
 }
 
 #[cfg(test)]

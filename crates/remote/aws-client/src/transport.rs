@@ -18,6 +18,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
+use crate::guest;
 use crate::machines;
 use crate::profile_folder;
 use crate::profile_setting::Setting;
@@ -33,6 +34,16 @@ pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const ENCODED_CHARS: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+const REJECTED_CREDENTIAL_ERRORS: [&str; 6] = [
+    "ExpiredTokenException",
+    "UnrecognizedClientException",
+    "InvalidSignatureException",
+    // STS has these names for the same errors.
+    "ExpiredToken",
+    "InvalidClientTokenId",
+    "SignatureDoesNotMatch",
+];
 
 /// An error response from the service.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +65,11 @@ impl ServiceError {
 /// Returns the AWS error code, if the error is a response from the service.
 pub fn error_code(error: &anyhow::Error) -> Option<&str> {
     error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
+}
+
+/// Returns whether a call may succeed with reloaded credentials.
+pub fn has_rejected_credentials(error: &anyhow::Error) -> bool {
+    error_code(error).is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code))
 }
 
 /// The failure of a request that the server may have got.
@@ -85,7 +101,7 @@ pub(crate) fn outcome_of(error: &anyhow::Error) -> ChangeOutcome {
 }
 
 /// A misspelt `https://` must not send a request over the network in clear.
-fn check_scheme(endpoint: &Uri) -> Result<()> {
+pub(crate) fn check_scheme(endpoint: &Uri) -> Result<()> {
     let scheme = endpoint.scheme_str().unwrap_or("http");
     if is_https(endpoint) || PLAIN_SCHEMES.iter().any(|plain| scheme.eq_ignore_ascii_case(plain)) {
         return Ok(());
@@ -212,7 +228,7 @@ pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
     let mut roots = trusted_cas::from_system();
     // A profile's folder has the CA of its own cluster only.
     if profile_folder::selected().is_some()
-        && let Some(path) = std::env::var_os("AWS_CA_BUNDLE")
+        && let Some(path) = guest::var_os("AWS_CA_BUNDLE")
     {
         roots.extend(read_cas("AWS_CA_BUNDLE", &expand_home(path.into())?)?.roots);
     }
@@ -233,7 +249,7 @@ pub(crate) fn excludes_system_cas() -> Result<bool> {
 }
 
 fn is_ca_bundle_binding() -> bool {
-    std::env::var_os("AWS_CA_BUNDLE").is_some() || settings::is_profile_binding()
+    guest::var_os("AWS_CA_BUNDLE").is_some() || settings::is_profile_binding()
 }
 
 pub(crate) fn is_endpoint_of_profile(endpoint: &Uri) -> Result<bool> {

@@ -5,19 +5,9 @@ use std::sync::Arc;
 use anyhow::Result;
 use keystead_aws_client::endpoints::KmsEndpoint;
 use keystead_aws_client::transport::tls_config;
-use keystead_aws_client::{Client, error_code};
+use keystead_aws_client::{Client, has_rejected_credentials};
 use keystead_net::client::PooledClient;
 use serde_json::Value;
-
-const REJECTED_CREDENTIAL_ERRORS: [&str; 6] = [
-    "ExpiredTokenException",
-    "UnrecognizedClientException",
-    "InvalidSignatureException",
-    // STS has these names for the same errors.
-    "ExpiredToken",
-    "InvalidClientTokenId",
-    "SignatureDoesNotMatch",
-];
 
 /// A client, and a pool that trusts the CAs for its endpoint.
 pub struct Connection {
@@ -62,9 +52,4 @@ pub async fn retry_if_rejected<Retry: Future<Output = Result<Value>>>(
         Err(error) if has_rejected_credentials(&error) => retry().await,
         result => result,
     }
-}
-
-/// Returns whether a call may succeed with reloaded credentials.
-pub fn has_rejected_credentials(error: &anyhow::Error) -> bool {
-    error_code(error).is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code))
 }

@@ -2,7 +2,6 @@
 #![forbid(unsafe_code)]
 
 mod connection;
-mod failover;
 pub mod kubernetes;
 pub mod monitoring;
 mod node;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use anyhow::Result;
-use keystead_aws_client::{endpoints, error_code, machines};
+use keystead_aws_client::{endpoints, error_code, has_rejected_credentials, machines};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use crate::connection::{Connection, has_rejected_credentials, retry_if_rejected};
+use crate::connection::{Connection, retry_if_rejected};
 
 pub struct Node {
     /// Without a URL, the variables and the profile name the endpoint.

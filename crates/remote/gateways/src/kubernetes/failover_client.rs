@@ -2,11 +2,11 @@
 
 use http::Uri;
 use keystead_api::Message;
+use keystead_aws_client::hedging::{CallError, Failover};
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::credentials::ClientCredentials;
-use crate::failover::{CallError, Failover};
 
 pub struct FailoverClient {
     nodes: Failover<Uri>,

@@ -6,6 +6,7 @@ use keystead_api::kms::{
     KeyAgreementAlgorithmSpec, ListResourceTagsRequest, SignRequest, SignResponse,
     SigningAlgorithmSpec, Tag,
 };
+use keystead_aws_client::hedging::CallError;
 use keystead_cluster_client::pager;
 use keystead_crypto::ecdsa_encoding;
 use keystead_crypto::ecmr::{NUMBER_LEN, Point};
@@ -15,7 +16,6 @@ use serde_json::Value;
 use super::cluster::Calls;
 use super::jose::{self, Advertisement, Role};
 use super::refusal::Refusal;
-use crate::failover::CallError;
 
 struct MarkedKey {
     arn: String,

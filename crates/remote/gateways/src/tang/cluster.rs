@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use keystead_api::Request;
+use keystead_aws_client::hedging::{CallError, Failover};
 use keystead_cluster_client::Kms;
 use keystead_types::tang::CLIENT_HEADER;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::failover::{CallError, Failover};
 use crate::node::Node;
 
 /// Clevis has no timeout of its own, and this is long enough for the election of a leader.

@@ -2,8 +2,7 @@
 
 use http::StatusCode;
 use keystead_api::ErrorCode;
-
-use crate::failover::CallError;
+use keystead_aws_client::hedging::CallError;
 
 pub(super) struct Refusal {
     pub status: StatusCode,

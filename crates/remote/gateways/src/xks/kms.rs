@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use keystead_aws_client::endpoints::{self, Origin, Unconfirmed};
+use keystead_aws_client::hedging::{CallError, Failover};
 use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::{ServiceError, error_code};
 use keystead_background::{Job, Next, Periodic, repeat};
@@ -14,7 +15,6 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::connection::{Connection, retry_if_rejected};
-use crate::failover::{CallError, Failover};
 use crate::node::Node;
 
 /// AWS waits only 250 ms for the proxy. A slower call may still finish, so that the next call can

@@ -1,4 +1,4 @@
-//! Tries the next node when a node fails or is slow.
+//! Tries the next node when a node fails or is slow, for clients that run for long and only read.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,10 +7,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use keystead_api::ErrorCode;
-use keystead_aws_client::ServiceError;
 use tokio::time::{Instant, sleep_until};
 
-use crate::connection::has_rejected_credentials;
+use crate::transport::{ServiceError, has_rejected_credentials};
 
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);
