@@ -10,7 +10,7 @@ CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$ROOT/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
 # The tests run in other folders.
-for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,KMIP_CASES} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
+for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS,KMIP_CASES,PKCS11_MODULE} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
   [ -z "${!name:-}" ] || export "$name=$(realpath -ms "${!name}")"
 done
 unset name
@@ -76,13 +76,13 @@ cargo_in() {
 # Cargo's options for the build that is tested. .ci/run names a file with further settings.
 TEST_BUILD_OPTIONS=(${TEST_BUILD_CONFIG:+"--config=$TEST_BUILD_CONFIG"})
 
-# build_tested: builds the program and the checks, and exports KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both
+# build_tested: builds the program, the PKCS#11 module and the checks, and exports KEYSTEAD_BIN and KEYSTEAD_HARNESS, unless both
 # name some that are built.
 build_tested() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
   [ -z "${KEYSTEAD_BIN:-}${KEYSTEAD_HARNESS:-}" ] ||
     say "building, because only one of KEYSTEAD_BIN and KEYSTEAD_HARNESS is set"
-  cargo_in "$ROOT" build --bins --examples "${TEST_BUILD_OPTIONS[@]}"
+  cargo_in "$ROOT" build --lib --bins --examples "${TEST_BUILD_OPTIONS[@]}"
   KEYSTEAD_BIN="$(binary)" KEYSTEAD_HARNESS="$(harness)"
   export KEYSTEAD_BIN KEYSTEAD_HARNESS
 }
@@ -90,7 +90,7 @@ build_tested() {
 # build_checked: like build_tested, for long runs: optimised, with assertions.
 build_checked() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
-  cargo_in "$ROOT" build --profile checked --bins --examples
+  cargo_in "$ROOT" build --profile checked --lib --bins --examples
   export KEYSTEAD_BIN="${KEYSTEAD_BIN:-$CARGO_TARGET_DIR/checked/keystead}"
   export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/checked/keystead-harness}"
 }

@@ -1,0 +1,173 @@
+//! The one thread that reads the credentials and calls the cluster. The first signature starts it.
+//!
+//! The host's threads only hand their requests over. So their waits have a limit whatever happens
+//! here, their stacks may be small, and a broken connection sends them no SIGPIPE.
+
+use std::io;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use keystead_aws_client::guest::{self, Guest};
+use keystead_aws_client::node_pool::{NodePool, is_unavailable};
+use keystead_aws_client::{ServiceError, show_warnings_with};
+use keystead_background::spawn_for_request;
+use serde_json::Value;
+use tokio::runtime::{self, Runtime};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use crate::failure::{Failure, Result, failure};
+use crate::{fork, log};
+
+/// The time for one signature. It is long enough for the election of a leader.
+const TIME_LIMIT: Duration = Duration::from_secs(10);
+/// How much longer a caller waits, so that the thread can report the cause of a timeout.
+const TIME_FOR_REPORT: Duration = Duration::from_millis(500);
+const TIME_FOR_STOP: Duration = Duration::from_secs(1);
+const STACK_BYTES: usize = 2 << 20;
+
+/// How the thread finds the cluster and the credentials.
+pub struct Settings {
+    pub guest: Guest,
+    pub endpoint_urls: Vec<String>,
+    /// Runs a function with all signals blocked. Threads that it starts keep that mask, so they
+    /// never take a signal that is meant for the host.
+    pub with_signals_blocked: fn(&mut dyn FnMut()),
+}
+
+pub struct NetworkThread {
+    settings: Arc<Settings>,
+    state: Mutex<State>,
+}
+
+enum State {
+    NotStarted,
+    Running(RunningThread),
+    Stopped,
+}
+
+struct RunningThread {
+    requests: UnboundedSender<Request>,
+    /// This channel carries nothing, and closes when the thread ends.
+    end: Receiver<()>,
+    handle: JoinHandle<()>,
+}
+
+struct Request {
+    region: String,
+    input: Value,
+    deadline: Instant,
+    reply: SyncSender<anyhow::Result<Value>>,
+}
+
+impl NetworkThread {
+    pub fn new(settings: Arc<Settings>) -> Self {
+        Self { settings, state: Mutex::new(State::NotStarted) }
+    }
+
+    /// Calls Sign, and returns its output.
+    pub fn sign(&self, region: &str, input: Value) -> Result<Value> {
+        let (reply, answer) = mpsc::sync_channel(1);
+        let deadline = Instant::now() + TIME_LIMIT;
+        self.submit(Request { region: region.to_owned(), input, deadline, reply })?;
+        match answer.recv_timeout(TIME_LIMIT + TIME_FOR_REPORT) {
+            Ok(output) => output.map_err(|error| to_failure(&error)),
+            Err(RecvTimeoutError::Timeout) => Err(failure!(
+                CKR_DEVICE_ERROR,
+                "the module's thread hangs, perhaps because it reads a profile or a CA from a file \
+                 system that does not answer"
+            )),
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(failure!(CKR_FUNCTION_CANCELED, "C_Finalize or a panic has ended the call"))
+            }
+        }
+    }
+
+    fn submit(&self, request: Request) -> Result<()> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let needs_start = match &*state {
+            State::NotStarted => true,
+            State::Running(thread) => thread.requests.is_closed(),
+            State::Stopped => false,
+        };
+        if needs_start {
+            let thread = RunningThread::start(&self.settings)
+                .map_err(|error| failure!(CKR_FUNCTION_FAILED, "start a thread: {error}"))?;
+            *state = State::Running(thread);
+        }
+        if let State::Running(thread) = &*state {
+            // A request that is not delivered closes its channel, and so tells the caller.
+            let _ = thread.requests.send(request);
+        }
+        Ok(())
+    }
+
+    /// Cancels all calls, closes the connections, and ends the thread for good.
+    pub fn stop(&self) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let State::Running(thread) = std::mem::replace(&mut *state, State::Stopped) else { return };
+        drop(state);
+        drop(thread.requests);
+        if thread.end.recv_timeout(TIME_FOR_STOP) == Err(RecvTimeoutError::Disconnected) {
+            let _ = thread.handle.join();
+        }
+    }
+}
+
+impl RunningThread {
+    #[expect(clippy::disallowed_methods, reason = "the next signature restarts this thread")]
+    fn start(settings: &Arc<Settings>) -> io::Result<Self> {
+        let _busy = fork::Busy::begin();
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_all()
+            .thread_name("keystead-dns")
+            .thread_stack_size(STACK_BYTES)
+            .on_thread_park(fork::become_idle)
+            .on_thread_unpark(fork::become_busy)
+            .build()?;
+        let (requests, inbox) = unbounded_channel();
+        let (end_sender, end) = mpsc::channel();
+        let own_settings = settings.clone();
+        let mut work = Some(move || {
+            serve(runtime, &own_settings, inbox);
+            drop(end_sender);
+        });
+        let mut spawned = None;
+        (settings.with_signals_blocked)(&mut || {
+            let builder = thread::Builder::new().name("keystead-pkcs11".into());
+            spawned = work.take().map(|work| builder.stack_size(STACK_BYTES).spawn(work));
+        });
+        let handle = spawned.unwrap_or_else(|| Err(io::ErrorKind::Other.into()))?;
+        Ok(Self { requests, end, handle })
+    }
+}
+
+fn serve(runtime: Runtime, settings: &Settings, mut inbox: UnboundedReceiver<Request>) {
+    let _busy = fork::Busy::begin();
+    guest::enter(settings.guest.clone());
+    show_warnings_with(log::write);
+    let pool = Arc::new(NodePool::new(settings.endpoint_urls.clone()));
+    runtime.block_on(async move {
+        while let Some(Request { region, input, deadline, reply }) = inbox.recv().await {
+            let pool = pool.clone();
+            spawn_for_request(async move {
+                let output = pool.call(Some(&region), "Sign", &input, deadline.into()).await;
+                // The caller may have given up.
+                let _ = reply.send(output);
+            });
+        }
+    });
+    // Nothing can interrupt the lookup of a name, so this does not wait for one.
+    runtime.shutdown_background();
+}
+
+fn to_failure(error: &anyhow::Error) -> Failure {
+    if is_unavailable(error) {
+        failure!(CKR_DEVICE_ERROR, "{error:#}")
+    } else if error.is::<ServiceError>() {
+        failure!(CKR_FUNCTION_REJECTED, "{error:#}")
+    } else {
+        failure!(CKR_FUNCTION_FAILED, "{error:#}")
+    }
+}
