@@ -18,7 +18,7 @@ use crate::cluster::{
     root_key, seal, status,
 };
 use crate::command_line::completions_and_man::{self, CompletionsArguments, ManPagesArguments};
-use crate::keys::{self, files};
+use crate::keys::{self, files, pkcs11};
 use crate::serve::{console, dev, kubernetes, server, tang, xks};
 use crate::{audit, command_line, exit, recover};
 
@@ -125,6 +125,9 @@ pub enum Command {
     Kmip(access::kmip::KmipArguments),
     /// Give MariaDB or pg_tde a mount of Vault's KV 2 for its keys.
     Kv(access::kv::KvArguments),
+    /// Set up the PKCS#11 module, with which OpenSSL, OpenSSH, Java and other tools sign.
+    #[command(subcommand)]
+    Pkcs11(pkcs11::Pkcs11Command),
     /// List, destroy and restore the keys that KMIP and KV clients keep here.
     StoredKey(access::stored_key::StoredKeyArguments),
     /// Print a script that completes these commands in a shell.
@@ -213,6 +216,7 @@ impl Command {
             Self::Xks(XksCommand::Serve(arguments)) => xks::run(arguments, version).await,
             Self::Kmip(arguments) => Box::pin(access::kmip::run(arguments)).await,
             Self::Kv(arguments) => Box::pin(access::kv::run(arguments)).await,
+            Self::Pkcs11(command) => Box::pin(pkcs11::run(command)).await,
             Self::StoredKey(arguments) => Box::pin(access::stored_key::run(arguments)).await,
             Self::Completions(arguments) => {
                 completions_and_man::print_completions(&arguments, program())

@@ -7,10 +7,10 @@ use clap::Args;
 pub struct ProfileArguments {
     /// Profile in ~/.aws, or the path of a profile's folder; default: KEYSTEAD_PROFILE, AWS_PROFILE, else default.
     #[arg(long, global = true, value_name = "PROFILE")]
-    profile: Option<String>,
+    pub profile: Option<String>,
     /// Region to call; default: AWS_REGION, else the profile's, else us-east-1.
     #[arg(long, global = true, value_name = "REGION")]
-    region: Option<String>,
+    pub region: Option<String>,
 }
 
 impl ProfileArguments {

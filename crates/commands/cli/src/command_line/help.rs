@@ -54,7 +54,7 @@ const CLUSTER: Sections = &[
     ),
 ];
 const MORE: &str = "`keystead help --all` lists every command, also those for identity providers, \
-    Regions, Kubernetes, KMIP and Tang.";
+    Regions, Kubernetes, KMIP, Tang and PKCS#11.";
 
 /// These options choose the cluster, and say who calls it.
 const CONNECTION: [&str; 9] = [

@@ -6,6 +6,7 @@ pub mod erasure;
 pub mod files;
 pub mod import;
 mod list;
+pub mod pkcs11;
 mod policy;
 mod signatures;
 mod small_data;
