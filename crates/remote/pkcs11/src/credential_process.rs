@@ -1,21 +1,25 @@
 //! Runs a `credential_process` without SIGCHLD, which belongs to the host, and ends it when the
 //! signature's time is over.
 
+use std::fs::File;
 use std::io;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
+
+use crate::log;
 
 const MAX_OUTPUT_BYTES: u64 = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Returns the exit status and the standard output. Dropping the future kills the process.
 pub async fn run(mut command: Command) -> io::Result<Output> {
-    let mut process = KilledOnDrop(command.stdout(Stdio::piped()).spawn()?);
-    let pipe = process.0.stdout.take().ok_or_else(|| io::Error::other("it has no pipe"))?;
+    let mut process = KilledOnDrop::spawn(command.stdout(Stdio::piped()))?;
+    let pipe = process.child.stdout.take().ok_or_else(|| io::Error::other("it has no pipe"))?;
     let mut stdout = Vec::new();
     let mut reader = pipe::Receiver::from_owned_fd(pipe.into())?.take(MAX_OUTPUT_BYTES);
     reader.read_to_end(&mut stdout).await?;
@@ -23,7 +27,7 @@ pub async fn run(mut command: Command) -> io::Result<Output> {
         return Err(io::Error::other("it has printed 1 MiB or more"));
     }
     let status = loop {
-        match process.0.try_wait() {
+        match process.child.try_wait() {
             Ok(Some(status)) => break status,
             Ok(None) => tokio::time::sleep(POLL_INTERVAL).await,
             // A host that reaps all children has taken the status. Then only the output counts.
@@ -36,13 +40,37 @@ pub async fn run(mut command: Command) -> io::Result<Output> {
     Ok(Output { status, stdout, stderr: Vec::new() })
 }
 
-struct KilledOnDrop(Child);
+struct KilledOnDrop {
+    child: Child,
+    program: String,
+    has_own_group: bool,
+}
+
+impl KilledOnDrop {
+    /// With a process group of its own, the process can be killed together with its children. But it
+    /// could not ask at a terminal then.
+    fn spawn(command: &mut Command) -> io::Result<Self> {
+        let has_own_group = File::open("/dev/tty").is_err();
+        if has_own_group {
+            command.process_group(0);
+        }
+        let program = command.get_program().display().to_string();
+        Ok(Self { child: command.spawn()?, program, has_own_group })
+    }
+}
 
 impl Drop for KilledOnDrop {
     fn drop(&mut self) {
         // If the host has reaped the process, its id may belong to another one by now.
-        if matches!(self.0.try_wait(), Ok(None)) && self.0.kill().is_ok() {
-            let _ = self.0.wait();
+        if !matches!(self.child.try_wait(), Ok(None)) {
+            return;
+        }
+        log::write(&format!("credential_process {} has not finished, and is killed", self.program));
+        if self.has_own_group {
+            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        }
+        if self.child.kill().is_ok() {
+            let _ = self.child.wait();
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::function_list::function_list;
 use crate::library::{Host, Library, Slot};
 use crate::log::{self, run_logged};
 use crate::mechanism::{MAX_CONTEXT_LEN, Mechanism, Parameter};
-use crate::sessions::{LastStep, Session, SigningResult};
+use crate::sessions::{FinalArguments, NextStep, Session};
 use crate::{credential_process, descriptions, fork};
 
 type Handle = CK_ULONG;
@@ -313,11 +313,12 @@ unsafe fn finish_signing(
     buffer: *mut u8,
     len: *mut CK_ULONG,
 ) -> Result<()> {
-    let step = whole_data
-        .and_then(|whole_data| Ok(LastStep { whole_data, buffer_len: capacity(buffer, len)? }));
-    match session.finish_signing(step, |region, input| slot.call_sign(region, input))? {
-        SigningResult::NeedsBuffer(needed_len) => report_needed_len(needed_len, buffer, len),
-        SigningResult::Signature(signature) => write_list(&signature, buffer, len),
+    let arguments = whole_data.and_then(|whole_data| {
+        Ok(FinalArguments { whole_data, buffer_len: capacity(buffer, len)? })
+    });
+    match session.finish_signing(arguments)? {
+        NextStep::AskForBuffer(needed_len) => report_needed_len(needed_len, buffer, len),
+        NextStep::CallSign(request) => write_list(&slot.network_thread.sign(request)?, buffer, len),
     }
 }
 

@@ -6,9 +6,9 @@
 //! 1. `ffi.rs` turns the host's pointers into Rust values. It has all the unsafe code.
 //! 2. `library.rs` holds the state between `C_Initialize` and `C_Finalize`, and `sessions.rs` finds
 //!    the session.
-//! 3. `signing.rs` turns the mechanism and the data into the input of Sign.
+//! 3. `signing.rs` turns the mechanism and the data into a message for Sign.
 //! 4. `network_thread.rs` calls the cluster.
-//! 5. `signing.rs` verifies the signature with the public key of the module's file.
+//! 5. `sign_request.rs` checks the signature, and encodes it for the host.
 //!
 //! `fork.rs` explains how the child of a `fork` goes on.
 
@@ -24,6 +24,7 @@ mod mechanism;
 mod network_thread;
 mod objects;
 mod sessions;
+mod sign_request;
 mod signing;
 mod token;
 

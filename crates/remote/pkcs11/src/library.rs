@@ -8,7 +8,6 @@ use arc_swap::ArcSwapOption;
 use cryptoki_sys::*;
 use keystead_aws_client::guest::{Guest, RunProcess};
 use keystead_pkcs11_file::{ModuleFile, location};
-use serde_json::Value;
 
 use crate::descriptions::SLOT;
 use crate::failure::{Failure, Result, failure, require};
@@ -39,8 +38,8 @@ pub struct Library {
 pub struct Slot {
     pub token: Arc<Token>,
     pub sessions: Sessions,
+    pub network_thread: NetworkThread,
     network_settings: Arc<network_thread::Settings>,
-    network_thread: NetworkThread,
 }
 
 impl Library {
@@ -70,7 +69,6 @@ impl Library {
             log::follow_variable();
         }
         arguments.map_or(Ok(()), check_arguments)?;
-        let flags = arguments.map_or(0, |arguments| arguments.flags);
         let slot = match &earlier {
             None => Slot::read(host)?,
             // The child may have lost the variables or the right to read the file, as nginx's workers do.
@@ -79,11 +77,6 @@ impl Library {
             }
             Some(_) => return Err(Failure::routine(CKR_CRYPTOKI_ALREADY_INITIALIZED)),
         };
-        require!(
-            slot.is_none() || flags & CKF_LIBRARY_CANT_CREATE_OS_THREADS == 0,
-            CKR_NEED_TO_CREATE_THREADS,
-            "the module needs a thread to call the cluster"
-        );
         let library = Self { process: Process::current(), is_inherited: false, slot };
         if !replace_library(earlier.as_ref(), Some(library)) {
             return Err(Failure::routine(CKR_CRYPTOKI_ALREADY_INITIALIZED));
@@ -119,7 +112,8 @@ impl Library {
     }
 }
 
-/// The module always uses the locks of the operating system.
+/// The module always uses the locks and the threads of the operating system. The standard would have it
+/// refuse `CKF_LIBRARY_CANT_CREATE_OS_THREADS`, but GnuTLS always sets that flag, and would give up.
 fn check_arguments(arguments: &CK_C_INITIALIZE_ARGS) -> Result<()> {
     require!(arguments.pReserved.is_null(), CKR_ARGUMENTS_BAD, "pReserved is not null");
     let has_functions = arguments.CreateMutex.is_some();
@@ -179,10 +173,6 @@ impl Slot {
     /// Returns a slot with the same token, which has no thread yet.
     fn copy_with(&self, sessions: Sessions) -> Self {
         Self::new(self.token.clone(), self.network_settings.clone(), sessions)
-    }
-
-    pub fn call_sign(&self, region: &str, input: Value) -> Result<Value> {
-        self.network_thread.sign(region, input)
     }
 }
 

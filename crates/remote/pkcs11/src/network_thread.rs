@@ -9,15 +9,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use keystead_aws_client::guest::{self, Guest};
 use keystead_aws_client::node_pool::{NodePool, is_unavailable};
 use keystead_aws_client::{ServiceError, show_warnings_with};
 use keystead_background::spawn_for_request;
-use serde_json::Value;
 use tokio::runtime::{self, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::failure::{Failure, Result, failure};
+use crate::sign_request::SignRequest;
 use crate::{fork, log};
 
 /// The time for one signature. It is long enough for the election of a leader.
@@ -48,17 +49,16 @@ enum State {
 }
 
 struct RunningThread {
-    requests: UnboundedSender<Request>,
+    jobs: UnboundedSender<Job>,
     /// This channel carries nothing, and closes when the thread ends.
     end: Receiver<()>,
     handle: JoinHandle<()>,
 }
 
-struct Request {
-    region: String,
-    input: Value,
+struct Job {
+    request: SignRequest,
     deadline: Instant,
-    reply: SyncSender<anyhow::Result<Value>>,
+    reply: SyncSender<Result<Vec<u8>>>,
 }
 
 impl NetworkThread {
@@ -66,13 +66,12 @@ impl NetworkThread {
         Self { settings, state: Mutex::new(State::NotStarted) }
     }
 
-    /// Calls Sign, and returns its output.
-    pub fn sign(&self, region: &str, input: Value) -> Result<Value> {
+    /// Calls Sign, and returns the signature.
+    pub fn sign(&self, request: SignRequest) -> Result<Vec<u8>> {
         let (reply, answer) = mpsc::sync_channel(1);
-        let deadline = Instant::now() + TIME_LIMIT;
-        self.submit(Request { region: region.to_owned(), input, deadline, reply })?;
+        self.submit(Job { request, deadline: Instant::now() + TIME_LIMIT, reply })?;
         match answer.recv_timeout(TIME_LIMIT + TIME_FOR_REPORT) {
-            Ok(output) => output.map_err(|error| to_failure(&error)),
+            Ok(signature) => signature,
             Err(RecvTimeoutError::Timeout) => Err(failure!(
                 CKR_DEVICE_ERROR,
                 "the module's thread hangs, perhaps because it reads a profile or a CA from a file \
@@ -84,11 +83,11 @@ impl NetworkThread {
         }
     }
 
-    fn submit(&self, request: Request) -> Result<()> {
+    fn submit(&self, job: Job) -> Result<()> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let needs_start = match &*state {
             State::NotStarted => true,
-            State::Running(thread) => thread.requests.is_closed(),
+            State::Running(thread) => thread.jobs.is_closed(),
             State::Stopped => false,
         };
         if needs_start {
@@ -97,8 +96,8 @@ impl NetworkThread {
             *state = State::Running(thread);
         }
         if let State::Running(thread) = &*state {
-            // A request that is not delivered closes its channel, and so tells the caller.
-            let _ = thread.requests.send(request);
+            // A job that is not delivered closes its channel, and so tells the caller.
+            let _ = thread.jobs.send(job);
         }
         Ok(())
     }
@@ -108,7 +107,7 @@ impl NetworkThread {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let State::Running(thread) = std::mem::replace(&mut *state, State::Stopped) else { return };
         drop(state);
-        drop(thread.requests);
+        drop(thread.jobs);
         if thread.end.recv_timeout(TIME_FOR_STOP) == Err(RecvTimeoutError::Disconnected) {
             let _ = thread.handle.join();
         }
@@ -122,11 +121,12 @@ impl RunningThread {
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("keystead-dns")
+            .thread_keep_alive(Duration::from_millis(100))
             .thread_stack_size(STACK_BYTES)
             .on_thread_park(fork::become_idle)
             .on_thread_unpark(fork::become_busy)
             .build()?;
-        let (requests, inbox) = unbounded_channel();
+        let (jobs, inbox) = unbounded_channel();
         let (end_sender, end) = mpsc::channel();
         let own_settings = settings.clone();
         let mut work = Some(move || {
@@ -139,27 +139,33 @@ impl RunningThread {
             spawned = work.take().map(|work| builder.stack_size(STACK_BYTES).spawn(work));
         });
         let handle = spawned.unwrap_or_else(|| Err(io::ErrorKind::Other.into()))?;
-        Ok(Self { requests, end, handle })
+        Ok(Self { jobs, end, handle })
     }
 }
 
-fn serve(runtime: Runtime, settings: &Settings, mut inbox: UnboundedReceiver<Request>) {
+fn serve(runtime: Runtime, settings: &Settings, mut inbox: UnboundedReceiver<Job>) {
     let _busy = fork::Busy::begin();
     guest::enter(settings.guest.clone());
     show_warnings_with(log::write);
     let pool = Arc::new(NodePool::new(settings.endpoint_urls.clone()));
     runtime.block_on(async move {
-        while let Some(Request { region, input, deadline, reply }) = inbox.recv().await {
+        while let Some(Job { request, deadline, reply }) = inbox.recv().await {
             let pool = pool.clone();
             spawn_for_request(async move {
-                let output = pool.call(Some(&region), "Sign", &input, deadline.into()).await;
                 // The caller may have given up.
-                let _ = reply.send(output);
+                let _ = reply.send(call_sign(&pool, &request, deadline).await);
             });
         }
     });
     // Nothing can interrupt the lookup of a name, so this does not wait for one.
     runtime.shutdown_background();
+}
+
+async fn call_sign(pool: &NodePool, request: &SignRequest, deadline: Instant) -> Result<Vec<u8>> {
+    let key = &request.private_key.key;
+    let output = pool.call(Some(key.region()), "Sign", &request.input(), deadline.into()).await;
+    let output = output.with_context(|| format!("key {}", key.label()));
+    request.signature_in(&output.map_err(|error| to_failure(&error))?)
 }
 
 fn to_failure(error: &anyhow::Error) -> Failure {

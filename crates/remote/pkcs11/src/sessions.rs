@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 use cryptoki_sys::*;
 use rpds::RedBlackTreeMapSync;
-use serde_json::Value;
 
 use crate::failure::{Failure, Result, failure, require};
+use crate::sign_request::SignRequest;
 use crate::signing::Signing;
 
 pub const MAX_SESSIONS: usize = 10_000;
@@ -40,6 +40,8 @@ impl Sessions {
     pub fn open(&self, flags: CK_FLAGS) -> Result<CK_SESSION_HANDLE> {
         let is_serial = flags & CKF_SERIAL_SESSION != 0;
         require!(is_serial, CKR_SESSION_PARALLEL_NOT_SUPPORTED, "CKF_SERIAL_SESSION is not set");
+        let is_async = flags & CKF_ASYNC_SESSION != 0;
+        require!(!is_async, CKR_SESSION_ASYNC_NOT_SUPPORTED, "CKF_ASYNC_SESSION is set");
         let handle = NEXT_HANDLE.fetch_add(1, Ordering::Relaxed);
         let session = Session::new(flags & (CKF_SERIAL_SESSION | CKF_RW_SESSION));
         self.change(|table| {
@@ -136,17 +138,17 @@ struct Operations {
 }
 
 /// The arguments of `C_Sign` or `C_SignFinal`.
-pub struct LastStep<'a> {
+pub struct FinalArguments<'a> {
     /// The data of `C_Sign`.
     pub whole_data: Option<&'a [u8]>,
     /// The length of the host's buffer, or 0 if it has given none.
     pub buffer_len: usize,
 }
 
-pub enum SigningResult {
+pub enum NextStep {
     /// The buffer is too short for a signature of this length, and the operation goes on.
-    NeedsBuffer(usize),
-    Signature(Vec<u8>),
+    AskForBuffer(usize),
+    CallSign(SignRequest),
 }
 
 impl Session {
@@ -200,15 +202,11 @@ impl Session {
         Ok(())
     }
 
-    /// Every result but [`SigningResult::NeedsBuffer`] ends the operation.
-    pub fn finish_signing(
-        &self,
-        step: Result<LastStep<'_>>,
-        call_sign: impl FnOnce(&str, Value) -> Result<Value>,
-    ) -> Result<SigningResult> {
+    /// Every result but [`NextStep::AskForBuffer`] ends the operation.
+    pub fn finish_signing(&self, arguments: Result<FinalArguments<'_>>) -> Result<NextStep> {
         let mut operations = self.operations();
         let mut signing = operations.signing.take().ok_or_else(|| not_begun("C_SignInit"))?;
-        let LastStep { whole_data, buffer_len } = step?;
+        let FinalArguments { whole_data, buffer_len } = arguments?;
         require!(
             whole_data.is_none() || !operations.is_signing_in_parts,
             CKR_OPERATION_ACTIVE,
@@ -217,11 +215,10 @@ impl Session {
         let signature_len = signing.signature_len();
         if buffer_len < signature_len {
             operations.signing = Some(signing);
-            return Ok(SigningResult::NeedsBuffer(signature_len));
+            return Ok(NextStep::AskForBuffer(signature_len));
         }
-        drop(operations);
         signing.update(whole_data.unwrap_or_default())?;
-        signing.finish(call_sign).map(SigningResult::Signature)
+        signing.into_request().map(NextStep::CallSign)
     }
 }
 

@@ -1,18 +1,13 @@
-//! One signing operation: it turns the host's data into the input of Sign, and checks the result.
+//! One signing operation: it turns the host's data into a message for Sign.
 
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use keystead_crypto::ecdsa_encoding;
 use keystead_crypto::prehash::Prehash;
-use keystead_pkcs11_file::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
-use serde_json::{Value, json};
 
 use crate::failure::{Failure, Result, failure, require};
-use crate::fork;
 use crate::mechanism::{Hash, KeyKind, KeyType, Mechanism, Scheme};
+use crate::sign_request::{Message, PrivateKey, SignRequest};
 
 /// Sign takes a message of 1 to so many bytes.
 const MAX_MESSAGE_LEN: usize = 4096;
@@ -22,8 +17,7 @@ const MIN_ECDSA_DIGEST_LEN: usize = 28;
 const MIN_PADDING_LEN: usize = 11;
 
 pub struct Signing {
-    key: Arc<Key>,
-    key_type: KeyType,
+    private_key: Arc<PrivateKey>,
     input: Input,
     /// The data, up to one byte more than Sign takes.
     start_of_data: Vec<u8>,
@@ -44,15 +38,9 @@ enum Input {
     },
 }
 
-/// The input of Sign.
-struct SignRequest {
-    algorithm: SigningAlgorithm,
-    message_type: MessageType,
-    message: Vec<u8>,
-}
-
 impl Signing {
-    pub fn begin(key: Arc<Key>, key_type: KeyType, mechanism: &Mechanism) -> Result<Self> {
+    pub fn begin(private_key: Arc<PrivateKey>, mechanism: &Mechanism) -> Result<Self> {
+        let PrivateKey { key, key_type, .. } = &*private_key;
         let Mechanism { id, parameter } = mechanism;
         let scheme = key_type.scheme_of(*id).ok_or_else(|| {
             let label = key.label();
@@ -84,11 +72,11 @@ impl Signing {
                 }
             }
         };
-        Ok(Self { key, key_type, input, start_of_data: Vec::new() })
+        Ok(Self { private_key, input, start_of_data: Vec::new() })
     }
 
     pub fn signature_len(&self) -> usize {
-        self.key_type.signature_len
+        self.private_key.key_type.signature_len
     }
 
     pub fn update(&mut self, part: &[u8]) -> Result<()> {
@@ -105,25 +93,12 @@ impl Signing {
         Ok(())
     }
 
-    /// Returns the signature. `call_sign` gets the key's Region and the input of Sign.
-    pub fn finish(self, call_sign: impl FnOnce(&str, Value) -> Result<Value>) -> Result<Vec<u8>> {
-        let key = self.key.clone();
-        let key_type = self.key_type;
-        let signature = self.into_request().and_then(|request| {
-            let output = call_sign(key.region(), request.to_json(&key))?;
-            request.verified_signature(&key, key_type, &output)
-        });
-        signature.map_err(|Failure { code, cause }| Failure {
-            code,
-            cause: cause.map(|cause| format!("key {}: {cause}", key.label())),
-        })
-    }
-
-    fn into_request(self) -> Result<SignRequest> {
+    pub fn into_request(self) -> Result<SignRequest> {
+        let key_type = self.private_key.key_type;
         let data = self.start_of_data;
         let fits = (1..=MAX_MESSAGE_LEN).contains(&data.len());
-        let request = match self.input {
-            Input::DigestInfo => SignRequest::of_digest_info(&data, self.key_type)?,
+        let message = match self.input {
+            Input::DigestInfo => parse_digest_info(&data, key_type)?,
             Input::PssDigest(hash) => {
                 require!(
                     data.len() == hash.digest_len(),
@@ -132,32 +107,33 @@ impl Signing {
                     data.len(),
                     hash.digest_len()
                 );
-                SignRequest::of_digest(hash.with_pss(), data)
+                digest_message(hash.with_pss(), data)
             }
             // `fit_to_curve` chooses the algorithm.
-            Input::EcdsaDigest => SignRequest::of_digest(SigningAlgorithm::EcdsaSha256, data),
+            Input::EcdsaDigest => digest_message(SigningAlgorithm::EcdsaSha256, data),
             Input::Ed25519Message => {
                 require!(
                     fits,
                     CKR_DATA_LEN_RANGE,
                     "the cluster signs no empty message with Ed25519"
                 );
-                SignRequest::of_message(SigningAlgorithm::Ed25519Sha512, data)
+                whole_message(SigningAlgorithm::Ed25519Sha512, data)
             }
             Input::Message { algorithm, may_send_whole: true, .. } if fits => {
-                SignRequest::of_message(algorithm, data)
+                whole_message(algorithm, data)
             }
             Input::Message { algorithm, prehash, .. } => {
-                let (message_type, message) = prehash.finish().map_err(hashing_failed)?;
-                SignRequest { algorithm, message_type, message }
+                let (message_type, bytes) = prehash.finish().map_err(hashing_failed)?;
+                Message { algorithm, message_type, bytes }
             }
         };
-        match self.key_type.kind {
-            KeyKind::Ecdsa(hash_of_curve) if request.message_type == MessageType::Digest => {
-                SignRequest::fit_to_curve(request.message, hash_of_curve)
+        let message = match key_type.kind {
+            KeyKind::Ecdsa(hash_of_curve) if message.message_type == MessageType::Digest => {
+                fit_to_curve(message.bytes, hash_of_curve)?
             }
-            _ => Ok(request),
-        }
+            _ => message,
+        };
+        Ok(SignRequest { private_key: self.private_key, message })
     }
 }
 
@@ -168,83 +144,50 @@ impl Input {
     }
 }
 
-impl SignRequest {
-    fn of_message(algorithm: SigningAlgorithm, message: Vec<u8>) -> Self {
-        Self { algorithm, message_type: MessageType::Raw, message }
-    }
+fn whole_message(algorithm: SigningAlgorithm, bytes: Vec<u8>) -> Message {
+    Message { algorithm, message_type: MessageType::Raw, bytes }
+}
 
-    fn of_digest(algorithm: SigningAlgorithm, digest: Vec<u8>) -> Self {
-        Self { algorithm, message_type: MessageType::Digest, message: digest }
-    }
+fn digest_message(algorithm: SigningAlgorithm, digest: Vec<u8>) -> Message {
+    Message { algorithm, message_type: MessageType::Digest, bytes: digest }
+}
 
-    fn of_digest_info(data: &[u8], key_type: KeyType) -> Result<Self> {
-        let fits_modulus = data.len() + MIN_PADDING_LEN <= key_type.signature_len;
-        require!(fits_modulus, CKR_DATA_LEN_RANGE, "the data is too long for the modulus");
-        let request = Hash::ALL.into_iter().find_map(|hash| {
-            let digest = data.strip_prefix(hash.digest_info_prefix())?;
-            let is_whole = digest.len() == hash.digest_len();
-            is_whole.then(|| Self::of_digest(hash.with_pkcs1(), digest.to_vec()))
-        });
-        request.ok_or_else(|| {
-            failure!(
-                CKR_DATA_INVALID,
-                "CKM_RSA_PKCS signs only a DigestInfo of SHA-256, SHA-384 or SHA-512, and not one of \
+fn parse_digest_info(data: &[u8], key_type: KeyType) -> Result<Message> {
+    let fits_modulus = data.len() + MIN_PADDING_LEN <= key_type.signature_len;
+    require!(fits_modulus, CKR_DATA_LEN_RANGE, "the data is too long for the modulus");
+    let message = Hash::ALL.into_iter().find_map(|hash| {
+        let digest = data.strip_prefix(hash.digest_info_prefix())?;
+        let is_whole = digest.len() == hash.digest_len();
+        is_whole.then(|| digest_message(hash.with_pkcs1(), digest.to_vec()))
+    });
+    message.ok_or_else(|| {
+        failure!(
+            CKR_DATA_INVALID,
+            "CKM_RSA_PKCS signs only a DigestInfo of SHA-256, SHA-384 or SHA-512, and not one of \
                  SHA-1 or other data"
-            )
-        })
-    }
+        )
+    })
+}
 
-    /// Sign takes only digests as long as those of the curve's own hash. ECDSA reads the leftmost bits
-    /// of a digest as a number, so cutting a longer one or padding a shorter one changes nothing.
-    fn fit_to_curve(mut digest: Vec<u8>, hash_of_curve: Hash) -> Result<Self> {
-        let wanted_len = hash_of_curve.digest_len();
-        require!(
-            digest.len() >= MIN_ECDSA_DIGEST_LEN,
-            CKR_DATA_LEN_RANGE,
-            "a digest of {} bytes is too short; use SHA-256 and not SHA-1",
-            digest.len()
-        );
-        // P-521 reads 521 bits, which is more than its hash has.
-        require!(
-            hash_of_curve != Hash::Sha512 || digest.len() <= wanted_len,
-            CKR_DATA_LEN_RANGE,
-            "a digest for P-521 has at most 64 bytes"
-        );
-        digest.truncate(wanted_len);
-        let padding = vec![0; wanted_len - digest.len()];
-        Ok(Self::of_digest(hash_of_curve.with_ecdsa(), [padding, digest].concat()))
-    }
-
-    fn to_json(&self, key: &Key) -> Value {
-        json!({
-            "KeyId": key.arn(),
-            "SigningAlgorithm": self.algorithm.as_str(),
-            "MessageType": self.message_type.as_str(),
-            "Message": STANDARD.encode(&self.message),
-        })
-    }
-
-    /// Vault's transit API can rotate a signing key, and Sign does not tell which version it has used.
-    /// So only this check keeps a host from shipping a signature that its certificate does not verify.
-    fn verified_signature(&self, key: &Key, key_type: KeyType, output: &Value) -> Result<Vec<u8>> {
-        let signature = output["Signature"].as_str().and_then(|text| STANDARD.decode(text).ok());
-        let signature = signature.filter(|signature| {
-            let _busy = fork::Busy::begin();
-            let public_key = key.public_key();
-            public_key.verify(self.algorithm, self.message_type, &self.message, signature).is_ok()
-        });
-        let encoded = signature.and_then(|signature| match key_type.kind {
-            KeyKind::Ecdsa(_) => ecdsa_encoding::to_fixed(&signature, key_type.signature_len / 2),
-            _ => Some(signature),
-        });
-        encoded.filter(|signature| signature.len() == key_type.signature_len).ok_or_else(|| {
-            failure!(
-                CKR_FUNCTION_FAILED,
-                "the cluster's signature does not match the public key in the module's file; if the \
-                 key was rotated, run `keystead pkcs11 setup` again"
-            )
-        })
-    }
+/// Sign takes only digests as long as those of the curve's own hash. ECDSA reads the leftmost bits
+/// of a digest as a number, so cutting a longer one or padding a shorter one changes nothing.
+fn fit_to_curve(mut digest: Vec<u8>, hash_of_curve: Hash) -> Result<Message> {
+    let wanted_len = hash_of_curve.digest_len();
+    require!(
+        digest.len() >= MIN_ECDSA_DIGEST_LEN,
+        CKR_DATA_LEN_RANGE,
+        "a digest of {} bytes is too short; use SHA-256 and not SHA-1",
+        digest.len()
+    );
+    // P-521 reads 521 bits, which is more than its hash has.
+    require!(
+        hash_of_curve != Hash::Sha512 || digest.len() <= wanted_len,
+        CKR_DATA_LEN_RANGE,
+        "a digest for P-521 has at most 64 bytes"
+    );
+    digest.truncate(wanted_len);
+    let padding = vec![0; wanted_len - digest.len()];
+    Ok(digest_message(hash_of_curve.with_ecdsa(), [padding, digest].concat()))
 }
 
 fn hashing_failed(error: impl std::error::Error) -> Failure {
@@ -253,59 +196,65 @@ fn hashing_failed(error: impl std::error::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
     use cryptoki_sys::*;
     use keystead_crypto::material::KeyMaterial;
+    use keystead_pkcs11_file::Key;
     use keystead_types::KeySpec;
+    use serde_json::json;
 
     use super::*;
     use crate::mechanism::Parameter;
 
     const ARN: &str = "arn:aws:kms:eu-central-1:111122223333:key/1";
 
-    fn begin(material: &KeyMaterial, id: CK_MECHANISM_TYPE) -> Signing {
+    fn private_key_of(material: &KeyMaterial) -> Arc<PrivateKey> {
         let public_key = material.public_key().unwrap();
         let key = Key::new("release", ARN, public_key.spec(), public_key.der()).unwrap();
-        let key_type = KeyType::of(public_key.spec()).unwrap();
-        Signing::begin(Arc::new(key), key_type, &Mechanism { id, parameter: Parameter::None })
-            .unwrap()
+        Arc::new(PrivateKey::new(key).unwrap())
     }
 
-    /// Signs as a node does, and returns the signature with the type of the message that was sent.
-    fn finish(signing: Signing, material: &KeyMaterial) -> Result<(Vec<u8>, String)> {
-        let mut sent_type = String::new();
-        let signature = signing.finish(|_, input| {
-            let member = |name: &str| input[name].as_str().unwrap();
-            sent_type = member("MessageType").to_owned();
-            let algorithm = member("SigningAlgorithm").parse().unwrap();
-            let message = STANDARD.decode(member("Message")).unwrap();
-            let signature = material.sign(algorithm, sent_type.parse().unwrap(), &message).unwrap();
-            Ok(json!({ "Signature": STANDARD.encode(signature) }))
-        })?;
-        Ok((signature, sent_type))
+    fn request_for(
+        private_key: &Arc<PrivateKey>,
+        id: CK_MECHANISM_TYPE,
+        data: &[u8],
+    ) -> SignRequest {
+        let mechanism = Mechanism { id, parameter: Parameter::None };
+        let mut signing = Signing::begin(private_key.clone(), &mechanism).unwrap();
+        data.chunks(1000).for_each(|part| signing.update(part).unwrap());
+        signing.into_request().unwrap()
+    }
+
+    fn sign_as_node(request: &SignRequest, material: &KeyMaterial) -> Result<Vec<u8>> {
+        let Message { algorithm, message_type, bytes } = &request.message;
+        let signature = material.sign(*algorithm, *message_type, bytes).unwrap();
+        request.signature_in(&json!({ "Signature": STANDARD.encode(signature) }))
     }
 
     #[test]
     fn only_a_message_that_sign_takes_is_sent_whole() {
         let material = KeyMaterial::generate(KeySpec::EccNistP256).unwrap();
-        for (mechanism, len, expected_type) in [
-            (CKM_ECDSA_SHA256, 0, "DIGEST"),
-            (CKM_ECDSA_SHA256, 4096, "RAW"),
-            (CKM_ECDSA_SHA256, 4097, "DIGEST"),
-            (CKM_ECDSA_SHA384, 100, "DIGEST"),
+        for (mechanism, len, message_type) in [
+            (CKM_ECDSA_SHA256, 0, MessageType::Digest),
+            (CKM_ECDSA_SHA256, 4096, MessageType::Raw),
+            (CKM_ECDSA_SHA256, 4097, MessageType::Digest),
+            (CKM_ECDSA_SHA384, 100, MessageType::Digest),
         ] {
-            let mut signing = begin(&material, mechanism);
-            vec![7; len].chunks(1000).for_each(|part| signing.update(part).unwrap());
-            let (signature, sent_type) = finish(signing, &material).unwrap();
-            assert_eq!((signature.len(), sent_type.as_str()), (64, expected_type), "{len} bytes");
+            let request = request_for(&private_key_of(&material), mechanism, &vec![7; len]);
+            assert_eq!(request.message.message_type, message_type, "{len} bytes");
+            assert_eq!(sign_as_node(&request, &material).unwrap().len(), 64);
         }
     }
 
     #[test]
-    fn the_signature_of_a_rotated_key_is_withheld() {
-        let first_version = KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap();
-        let second_version = KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap();
-        let mut signing = begin(&first_version, CKM_EDDSA);
-        signing.update(b"firmware").unwrap();
-        assert_eq!(finish(signing, &second_version).unwrap_err().code, CKR_FUNCTION_FAILED);
+    fn no_signature_of_another_key_is_returned() {
+        let of_file = KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap();
+        let of_cluster = KeyMaterial::generate(KeySpec::EccNistEdwards25519).unwrap();
+        let private_key = private_key_of(&of_file);
+        for _ in 0..2 {
+            let request = request_for(&private_key, CKM_EDDSA, b"firmware");
+            assert_eq!(sign_as_node(&request, &of_cluster).unwrap_err().code, CKR_FUNCTION_FAILED);
+        }
     }
 }

@@ -8,42 +8,44 @@ use cryptoki_sys::{CK_ATTRIBUTE_TYPE, CK_MECHANISM_INFO, CK_MECHANISM_TYPE, CK_O
 use keystead_pkcs11_file::Key;
 
 use crate::failure::{Result, failure};
-use crate::mechanism::{KeyType, Mechanism};
+use crate::mechanism::Mechanism;
 use crate::objects::Object;
+use crate::sign_request::PrivateKey;
 use crate::signing::Signing;
 
 #[derive(Default)]
 pub struct Token {
     objects: BTreeMap<CK_OBJECT_HANDLE, Object>,
-    private_keys: BTreeMap<CK_OBJECT_HANDLE, (Arc<Key>, KeyType)>,
+    private_keys: BTreeMap<CK_OBJECT_HANDLE, Arc<PrivateKey>>,
     public_keys: BTreeSet<CK_OBJECT_HANDLE>,
     mechanisms: BTreeMap<CK_MECHANISM_TYPE, CK_MECHANISM_INFO>,
 }
 
 impl Token {
     pub fn new(keys: Vec<Key>) -> anyhow::Result<Self> {
-        let keys = Vec::from_iter(keys.into_iter().map(Arc::new));
-        let mut token = Self::default();
-        for key in &keys {
-            token.add_key(key).with_context(|| format!("key {}", key.label()))?;
-        }
         // Keys may share an issuer, and one key may be the issuer of another.
-        let mut added = BTreeSet::from_iter(keys.iter().filter_map(|key| key.chain().first()));
-        for issuer in keys.iter().flat_map(|key| key.chain()) {
-            if added.insert(issuer) {
-                token.add_object(Object::certificate_of_issuer(issuer)?);
-            }
+        let mut issuers = BTreeSet::from_iter(keys.iter().flat_map(Key::chain).cloned());
+        for certificate in keys.iter().filter_map(|key| key.chain().first()) {
+            issuers.remove(certificate);
+        }
+        let mut token = Self::default();
+        for key in keys {
+            let label = key.label().to_owned();
+            token.add_key(key).with_context(|| format!("key {label}"))?;
+        }
+        for issuer in issuers {
+            token.add_object(Object::certificate_of_issuer(&issuer)?);
         }
         Ok(token)
     }
 
-    fn add_key(&mut self, key: &Arc<Key>) -> anyhow::Result<()> {
-        let spec = key.public_key().spec();
-        let key_type = KeyType::of(spec).with_context(|| format!("{spec} has no mechanism"))?;
-        let (private_key, public_key) = Object::key_pair(key, key_type)?;
-        let private_handle = self.add_object(private_key);
-        self.private_keys.insert(private_handle, (key.clone(), key_type));
-        let public_handle = self.add_object(public_key);
+    fn add_key(&mut self, key: Key) -> anyhow::Result<()> {
+        let private_key = Arc::new(PrivateKey::new(key).context("its spec has no mechanism")?);
+        let PrivateKey { key, key_type, .. } = &*private_key;
+        let (private_object, public_object) = Object::key_pair(key, *key_type)?;
+        let private_handle = self.add_object(private_object);
+        self.private_keys.insert(private_handle, private_key.clone());
+        let public_handle = self.add_object(public_object);
         self.public_keys.insert(public_handle);
         if let Some(certificate) = key.chain().first() {
             self.add_object(Object::certificate_of_key(key, certificate)?);
@@ -101,7 +103,7 @@ impl Token {
     ) -> Result<Signing> {
         self.mechanism_info(mechanism.id)?;
         match self.private_keys.get(&handle) {
-            Some((key, key_type)) => Signing::begin(key.clone(), *key_type, mechanism),
+            Some(private_key) => Signing::begin(private_key.clone(), mechanism),
             None if self.public_keys.contains(&handle) => {
                 Err(failure!(CKR_KEY_FUNCTION_NOT_PERMITTED, "a public key cannot sign"))
             }
