@@ -25,7 +25,7 @@ def of_program(program):
         page = subprocess.run([program, "help", "--all", *path], **run).stdout
         return page if path else subprocess.run([program, "--help"], **run).stdout
 
-    names = re.findall(r"^  ([a-z][a-z -]*?)  +[A-Z]", listing, re.M)
+    names = re.findall(r"^  ([a-z][a-z0-9 -]*?)  +[A-Z]", listing, re.M)
     paths = [tuple(name.split()) for name in names]
     paths = {path[:length] for path in paths for length in range(len(path) + 1)}
     spellings = [(path, path) for path in paths]
@@ -33,7 +33,7 @@ def of_program(program):
         row = re.search(rf"^  {path[-1]}  .*", page_of(path[:-1]), re.M)
         aliases = listed("alias(?:es)?", row[0]) if row else []
         spellings += [((*path[:-1], alias), path) for alias in aliases]
-    for row in re.findall(r"^  ([a-z][a-z -]*?)  +is now `(.+)`", listing, re.M):
+    for row in re.findall(r"^  ([a-z][a-z0-9 -]*?)  +is now `(.+)`", listing, re.M):
         earlier, present = (tuple(spelling.split()) for spelling in row)
         below = (path for path in paths if path[: len(present)] == present)
         spellings += [(earlier + path[len(present) :], path) for path in below]
