@@ -96,6 +96,7 @@ def test_on_a_development_node(examples):
             give_access(shell)
             read_the_trail(shell)
             serve_other_protocols(shell)
+            set_up_pkcs11(shell)
             meet_another_region(shell)
             take_access_away(shell)
             operate(shell)
@@ -205,6 +206,19 @@ def serve_other_protocols(shell):
     shell.run("stored-key list")
     shell.confirm("stored-key destroy")
     shell.run("stored-key restore")
+
+
+def set_up_pkcs11(shell):
+    for node in "kms-0", "kms-1":
+        shell.samples[f"https://{node}.example:9470"] = shell.environment["AWS_ENDPOINT_URL_KMS"]
+    shell.samples["/etc/keystead-pkcs11.toml"] = shell.folder / "for-all-users.toml"
+    shell.environment["KEYSTEAD_PKCS11_CONFIG"] = str(shell.folder / "pkcs11.toml")
+    shell.prepare("keystead key create --alias web --spec ECC_NIST_P256 --usage SIGN_VERIFY")
+    shell.prepare("keystead key public-key alias/releases >release.pub")
+    shell.prepare("openssl genpkey -algorithm ed25519 -out issuer.key")
+    certify = "openssl x509 -new -subj /CN=Releases -key issuer.key -force_pubkey release.pub"
+    shell.prepare(f"{certify} -out chain.pem")
+    shell.run("pkcs11 setup")
 
 
 def tang_directory(folder):
