@@ -21,12 +21,14 @@ declare -A PROGRAMS_OF=(
   [cluster]="ip:iproute2 gnutls-cli:gnutls-bin"
   [console]="$HEADLESS_SHELL npm:npm"
   [deploy/helm]="dpkg-deb:dpkg strip:binutils"
-  [deploy/packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
+  [deploy/packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils gcc:gcc"
   [deploy/rendering]="curl:curl jq:jq"
   [deploy/testcontainers]="$ENGINE $JAVA npm:npm"
   [manual]="ip:iproute2 curl:curl jq:jq"
   [monitoring]="prometheus:prometheus promtool:promtool"
   [protocols/grpc]="node:nodejs npm:npm $JAVA"
+  [protocols/pkcs11]="pkcs11-engine:libengine-pkcs11-openssl ssh-agent:openssh-client sbsign:sbsigntool
+    osslsigncode:osslsigncode jarsigner:default-jdk-headless certtool:gnutls-bin cmsutil:libnss3-tools nginx:nginx"
   [protocols/tang]="clevis-luks-bind:clevis-luks cryptsetup:cryptsetup-bin cracklib-check:cracklib-runtime
     /usr/libexec/tangd:tang socat:socat curl:curl jq:jq"
   [protocols/transit]="$JAVA"
@@ -91,6 +93,7 @@ have_libclang() {
 have() {
   case "$1" in
     libclang) have_libclang ;;
+    pkcs11-engine) compgen -G '/usr/lib/*/engines-3/pkcs11.so' >/dev/null ;;
     venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
     *) PATH="$PATH:/usr/sbin" command -v "$1" >/dev/null ;;
   esac
