@@ -11,9 +11,9 @@ fetch_image_debs() {
     'import pathlib, sys, packager.base as base; base.packages(pathlib.Path(sys.argv[1]))' "$IMAGE_DEBS"
 }
 
-# clean_root: prints the path of an archive of a small Debian with systemd, rpm, Python and a software TPM.
+# clean_root: prints the path of an archive of a small Debian with systemd, rpm, Python, GnuTLS and a software TPM.
 clean_root() {
-  local include=systemd,dbus,sudo,rpm,python3-venv,swtpm,tpm2-tools,libtss2-tcti-swtpm0 file
+  local include=systemd,dbus,sudo,rpm,python3-venv,gnutls-bin,swtpm,tpm2-tools,libtss2-tcti-swtpm0 file
   file="$CACHE/root-$(sha256sum <<<"$include" | cut -c1-12).tar"
   (
     locked "$file.lock"

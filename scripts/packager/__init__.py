@@ -1,1 +1,1 @@
-"""Makes the packages of one program: see scripts/package."""
+"""Makes the packages of the program and of the PKCS#11 module: see scripts/package."""

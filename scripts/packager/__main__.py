@@ -1,4 +1,6 @@
-"""Makes a tar.gz, a Debian package, an RPM, a wheel and an OCI image for each architecture."""
+"""Makes a tar.gz, a Debian package and an RPM of the program and of the PKCS#11 module, and a wheel
+and an OCI image of the program, for each architecture. With --program or --module, it builds
+nothing, and packs only the files that they name."""
 
 import argparse
 import os
@@ -9,10 +11,14 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import architectures, base, emulation, formats, image, materials, versions
+from . import architectures, base, emulation, formats, image, materials, module, versions
+from .product import Product
 from .release import Release, commit_time, commit_version, help_files, source
 from .tools import ROOT, Failure, run
 from .tree import Entry, Tree
+
+# The architectures of a product, each with its binary unless that must be built.
+Binaries = dict[architectures.Architecture, Path | None]
 
 
 def arguments() -> argparse.Namespace:
@@ -27,24 +33,37 @@ def arguments() -> argparse.Namespace:
     which("--architecture", choices=names, help="default: this machine's")
     packed = "pack this program, and build none; once for each architecture"
     which("--program", type=path, action="append", default=[], metavar="FILE", help=packed)
+    packed = "pack this PKCS#11 module, and build none; once for each architecture"
+    add("--module", type=path, action="append", default=[], metavar="FILE", help=packed)
     add("--also", type=path, action="append", default=[], metavar="FILE", help="add it as it is")
-    add("--fips", action="store_true", help="make keystead-fips, which needs CMake and Go")
+    add("--fips", action="store_true", help="make only keystead-fips, which needs CMake and Go")
     add("--version", help="default: that of Cargo.toml; with the commit's time if it has no tag")
     add("--sign", metavar="KEY", help="sign SHA256SUMS with this key of GnuPG")
     add("--debs", type=path, metavar="DIR", help="keep the image's Debian packages, and reuse them")
     add("--level", type=int, choices=range(1, 10), default=9, help="of compression; default: 9")
-    return parser.parse_args()
+    given = parser.parse_args()
+    if given.module and given.architecture:
+        parser.error("argument --module: not allowed with argument --architecture")
+    return given
 
 
-def chosen(given: argparse.Namespace) -> dict[architectures.Architecture, Path | None]:
-    """The architectures, each with its program unless that must be built."""
-    if given.program:
-        programs = {architectures.of_program(program): program for program in given.program}
-        if len(programs) < len(given.program):
-            raise Failure("two programs have the same architecture")
-        return {it: programs[it] for it in architectures.ALL if it in programs}
+def chosen(given: argparse.Namespace, files: list[Path], plural: str) -> Binaries:
+    """The named files of a product. If no product has any, the architectures to build."""
+    if given.program or given.module:
+        binaries = {architectures.of_binary(file): file for file in files}
+        if len(binaries) < len(files):
+            raise Failure(f"two {plural} have the same architecture")
+        return {it: binaries[it] for it in architectures.ALL if it in binaries}
     name = given.architecture or architectures.native().name
     return {it: None for it in architectures.ALL if name in (it.name, "all")}
+
+
+def chosen_programs(given: argparse.Namespace) -> Binaries:
+    return chosen(given, given.program, "programs")
+
+
+def chosen_modules(given: argparse.Namespace) -> Binaries:
+    return {} if given.fips else chosen(given, given.module, "modules")
 
 
 def check_build(fips: bool, *command: str) -> None:
@@ -60,13 +79,17 @@ def check(given: argparse.Namespace) -> None:
         raise Failure(f"{given.output} is not empty: remove it, or use --output")
     if given.version:
         versions.checked(given.version)
-    if given.fips and not all(it.is_native for it in chosen(given)):
+    if given.fips and given.module:
+        raise Failure("the PKCS#11 module has no FIPS build: leave out --module or --fips")
+    if given.fips and not all(it.is_native for it in chosen_programs(given)):
         raise Failure("the FIPS build is made only for this machine's architecture")
-    for architecture, program in chosen(given).items():
+    for architecture, program in chosen_programs(given).items():
         if not architecture.is_native:
             emulation.emulator(architecture)
         elif program:
             check_build(given.fips, str(program))
+    for library in filter(None, chosen_modules(given).values()):
+        module.check(library)
     for file in given.also:
         file.stat()
     if given.sign == "":
@@ -75,9 +98,8 @@ def check(given: argparse.Namespace) -> None:
         run("gpg", "--list-secret-keys", "--", given.sign)
 
 
-def build(architecture: architectures.Architecture, fips: bool) -> Path:
-    script = ROOT / "scripts/packager/build"
-    command = [str(script), *["--fips"] * fips]
+def build(architecture: architectures.Architecture, *options: str) -> Path:
+    command = [str(ROOT / "scripts/packager/build"), *options]
     variables = os.environ | {"KEYSTEAD_MACHINE": architecture.machine}
     done = subprocess.run(command, env=variables, stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode != 0:
@@ -98,13 +120,21 @@ def shared_files(
         }
 
 
-def make(given: argparse.Namespace, debs: Path, output: Path) -> None:
-    version, time = given.version or commit_version(), commit_time()
-    programs, layouts = chosen(given), []
+def sbom_name(product: Product, binaries: Binaries) -> str:
+    """Names the architecture only if there are several."""
+    which = f"-{product.architecture.name}" if len(binaries) > 1 else ""
+    return f"{product.file_stem}-{product.version}{which}.cdx.json"
+
+
+def pack_programs(
+    given: argparse.Namespace, version: str, time: int, debs: Path, output: Path
+) -> None:
+    programs = chosen_programs(given)
+    layouts = []
     for architecture, built in programs.items():
         packages = base.packages(debs, architecture=architecture)
-        crates = materials.crates(architecture, given.fips)
-        program = built or build(architecture, given.fips)
+        crates = materials.crates("keystead", architecture, given.fips)
+        program = built or build(architecture, *["--fips"] * given.fips)
         shared = shared_files(program, architecture, given.fips, debs)
         shared["doc/keystead/third-party-notices"] = Entry(materials.notices(crates))
         release = Release(program, version, time, shared, given.level, given.fips)
@@ -114,11 +144,31 @@ def make(given: argparse.Namespace, debs: Path, output: Path) -> None:
             layouts.append(image.image(release, base.system(packages), output))
             for job in jobs:
                 job.result()
-        which = f"-{architecture.name}" if len(programs) > 1 else ""
-        sbom = output / f"{release.name}-{version}{which}.cdx.json"
-        materials.sbom(release, crates, packages, sbom)
+        materials.sbom(release, crates, packages, output / sbom_name(release, programs))
     if len(layouts) > 1:
         image.index(release, layouts, output)
+
+
+def pack_modules(given: argparse.Namespace, version: str, time: int, output: Path) -> None:
+    libraries = chosen_modules(given)
+    for architecture, library in libraries.items():
+        crates = materials.crates(module.NAME, architecture)
+        if library is None:
+            library = build(architecture, "--module")
+            module.check(library)
+        documents = module.documents(materials.notices(crates))
+        product = module.Module(library, version, time, documents, given.level)
+        for maker in (module.archive, module.deb, module.rpm):
+            maker(product, output)
+        materials.sbom(product, crates, [], output / sbom_name(product, libraries))
+
+
+def make(given: argparse.Namespace, debs: Path, output: Path) -> None:
+    version = given.version or commit_version()
+    time = commit_time()
+    # The module is first, so that its check does not fail after the longer build of the program.
+    pack_modules(given, version, time, output)
+    pack_programs(given, version, time, debs, output)
     for file in given.also:
         shutil.copyfile(file, output / file.name)
     sums = "".join(f"{materials.sha256(file)}  {file.name}\n" for file in sorted(output.iterdir()))

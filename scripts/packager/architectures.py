@@ -30,10 +30,10 @@ def native() -> Architecture:
     raise Failure(f"there are no packages for {platform.machine()}")
 
 
-def of_program(program: Path) -> Architecture:
-    with program.open("rb") as file:
+def of_binary(binary: Path) -> Architecture:
+    with binary.open("rb") as file:
         head = file.read(20)
     for architecture in ALL:
         if head.startswith(b"\x7fELF") and head[18:] == architecture.elf.to_bytes(2, "little"):
             return architecture
-    raise Failure(f"{program} is no Linux program for amd64 or arm64")
+    raise Failure(f"{binary} is no Linux program or library for amd64 or arm64")

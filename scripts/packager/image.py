@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from .formats import prefix
-from .release import LICENSE, SUMMARY, Release, source
+from .product import LICENSE
+from .release import Release, source
 from .tools import ROOT
 from .tree import Entry, Tree, compressed, tar, under
 
@@ -65,7 +66,7 @@ def image(release: Release, system: Tree, output: Path) -> Layout:
     local = prefix(release) | {"bin/docker-entrypoint.sh": script}
     archives = [tar(system, 0), tar(under("usr/local", local), release.time)]
     layers = [blob("layer.v1.tar+gzip", compressed(data, release.level)) for data in archives]
-    about = {"version": release.version, "description": SUMMARY, "licenses": LICENSE}
+    about = {"version": release.version, "description": release.summary, "licenses": LICENSE}
     platform = {"architecture": architecture, "os": "linux"}
     labels = {"Labels": {f"{LABEL}.{name}": about[name] for name in about}}
     settings = platform | {

@@ -1,4 +1,4 @@
-"""What the program and the image are made of: the SBOM in CycloneDX, and the licences."""
+"""What a product and the image are made of: the SBOM in CycloneDX, and the licences."""
 
 import hashlib
 import json
@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from .architectures import Architecture
 from .base import Package
-from .release import LICENSE, Release
+from .product import LICENSE, Product
 from .tools import ROOT, text
 
 Crate = dict[str, Any]
@@ -26,9 +26,10 @@ BUNDLED = {
 }
 
 
-def crates(architecture: Architecture, fips: bool) -> list[Crate]:
+def crates(cargo_package: str, architecture: Architecture, fips: bool = False) -> list[Crate]:
     """The crates of others that are linked: none that only tests or the build use."""
-    options = ["--locked", "--package=keystead", "--edges=normal,no-proc-macro", "--prefix=none"]
+    options = ["--locked", "--edges=normal,no-proc-macro", "--prefix=none"]
+    options.append(f"--package={cargo_package}")
     options.append(f"--target={architecture.machine}-unknown-linux-gnu")
     features = ["--features=keystead/fips"] * fips
     # rustls has the ordinary library compiled for the FIPS build, too, but nothing links it.
@@ -54,8 +55,8 @@ def notices(linked: list[Crate]) -> bytes:
     return "\n".join(sorted(parts)).encode()
 
 
-def sbom(release: Release, linked: list[Crate], base: list[Package], file: Path) -> None:
-    """The crates are in every package; the distribution's packages only in the image."""
+def sbom(product: Product, linked: list[Crate], base: list[Package], file: Path) -> None:
+    """The crates are in every package. `base` is only in the image, and empty without one."""
     locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
     sums = {(it["name"], it["version"]): it.get("checksum") for it in locked}
     libraries = [
@@ -66,20 +67,21 @@ def sbom(release: Release, linked: list[Crate], base: list[Package], file: Path)
     ]
     kind = f"deb/{platform.freedesktop_os_release()['ID']}"
     system = [component(kind, it["Package"], it["Version"], sha256(it.file)) for it in base]
-    container = {"type": "container", "name": release.name, "version": release.version}
-    program = component("generic", release.name, release.version, sha256(release.program))
-    program |= {"type": "application", "licenses": [{"expression": LICENSE}]}
+    container = {"type": "container", "name": product.name, "version": product.version}
+    images = [container | {"components": system}] if system else []
+    subject = component("generic", product.name, product.version, sha256(product.binary))
+    subject |= {"type": product.sbom_type, "licenses": [{"expression": LICENSE}]}
     compiler = {"type": "application", "name": "rustc", "version": text("rustc", "-V").split()[1]}
     document = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
         "metadata": {
-            "timestamp": release.timestamp,
-            "component": program,
+            "timestamp": product.timestamp,
+            "component": subject,
             "tools": {"components": [compiler]},
         },
-        "components": [*libraries, container | {"components": system}],
+        "components": [*libraries, *images],
     }
     file.write_text(json.dumps(document, indent=1))
 

@@ -1,20 +1,16 @@
-"""What all packages have in common: the program, its version, and the files that come with it."""
+"""The program as a product: its name, its version, and the files that come with it."""
 
-import datetime
-import re
 import tempfile
 import tomllib
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from . import architectures, versions
+from . import versions
+from .product import Product
 from .tools import ROOT, run, text
 from .tree import Entry, Tree, compressed
 
-SUMMARY = "Self-hosted key management service with the AWS KMS API"
-DESCRIPTION = "The aws command, the AWS SDKs, SOPS and Terraform work with it unchanged."
-LICENSE = "Apache-2.0"
 COMPLETIONS = {
     "bash": "bash-completion/completions/keystead",
     "fish": "fish/vendor_completions.d/keystead.fish",
@@ -23,15 +19,14 @@ COMPLETIONS = {
 
 
 @dataclass
-class Release:
-    """`shared` are the files for share/; `time` is the time of every file; `level` is gzip's."""
+class Release(Product):
+    """The ordinary build of the program, or the FIPS build."""
 
-    program: Path
-    version: str
-    time: int
-    shared: Tree
-    level: int
     fips: bool = False
+
+    summary = "Self-hosted key management service with the AWS KMS API"
+    description = "The aws command, the AWS SDKs, SOPS and Terraform work with it unchanged."
+    sbom_type = "application"
 
     @property
     def name(self) -> str:
@@ -39,27 +34,8 @@ class Release:
         return "keystead-fips" if self.fips else "keystead"
 
     @cached_property
-    def architecture(self) -> architectures.Architecture:
-        return architectures.of_program(self.program)
-
-    @cached_property
     def executable(self) -> Entry:
-        return Entry(self.program.read_bytes(), 0o755)
-
-    @cached_property
-    def glibc(self) -> str:
-        """The newest version of glibc that has a symbol which the program needs."""
-        needed = text("readelf", "--version-info", self.program)
-        return f"2.{max(map(int, re.findall(r'GLIBC_2[.]([0-9]+)', needed)))}"
-
-    @cached_property
-    def needs_libstdcxx(self) -> bool:
-        """True for a program that Cargo built alone."""
-        return "libstdc++" in text("readelf", "--dynamic", self.program)
-
-    @property
-    def timestamp(self) -> str:
-        return f"{datetime.datetime.fromtimestamp(self.time, datetime.UTC):%Y-%m-%dT%H:%M:%SZ}"
+        return Entry(self.binary.read_bytes(), 0o755)
 
 
 def commit_time() -> int:

@@ -35,16 +35,18 @@ def bash(script, **how):
     return run("bash", "-eo", "pipefail", "-c", script, **({"env": clean_environment()} | how))
 
 
-def file_of(form, folder=PACKAGES):
-    [file] = folder.glob(f"*.{form}")
-    return file
+def file_of(form, folder=PACKAGES, module=False):
+    """A package of the program, or of the PKCS#11 module."""
+    files = [file for file in folder.glob(f"*.{form}") if ("pkcs11" in file.name) == module]
+    assert len(files) == 1, f"{folder} must have one such file, and has {files}"
+    return files[0]
 
 
-def install_command(form):
-    """From the table of the manual. The clean root is Debian, whose packages rpm does not know."""
+def install_command(form, module=False):
+    """From a table of the manual. The clean root is Debian, whose packages rpm does not know."""
     page = (ROOT / "docs/start/packages.md").read_text()
-    rows = re.findall(r"^\|.*?\| `(.*)` \|$", page, re.MULTILINE)
-    [command] = [row for row in rows if f".{form}" in row]
+    rows = re.findall(r"^\|.*?\| `([^`]*)` \|$", page, re.MULTILINE)
+    [command] = [row for row in rows if f".{form}" in row and ("pkcs11" in row) == module]
     return command.replace("sudo rpm ", "sudo rpm --nodeps ")
 
 

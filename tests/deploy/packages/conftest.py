@@ -1,4 +1,4 @@
-"""The program of the packages, and packages of the first release."""
+"""The program and the PKCS#11 module of the packages, and packages of the first release."""
 
 import fcntl
 import os
@@ -16,6 +16,13 @@ def program(tmp_path_factory):
     folder = tmp_path_factory.mktemp("archive")
     run("tar", "-xf", file_of("tar.gz"), "--strip-components=1", cwd=folder)
     return folder / "bin/keystead"
+
+
+@pytest.fixture(scope="session")
+def packaged_module(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("module")
+    run("tar", "-xf", file_of("tar.gz", module=True), "--strip-components=1", cwd=folder)
+    return folder / "lib/pkcs11/libkeystead-pkcs11.so"
 
 
 @pytest.fixture(scope="session")

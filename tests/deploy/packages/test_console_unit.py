@@ -67,7 +67,7 @@ def test_the_unit_serves_with_files_that_only_root_can_read(machine):
         machine.run(f"cmp {FOLDER}/{name} {copy}")
         assert not machine.holds(f"sudo -u keystead cat {copy}")
 
-    assert f"systemctl restart {UNIT}" in machine.run("dpkg --install /new/*.deb")
+    assert f"systemctl restart {UNIT}" in machine.run("dpkg --install /new/keystead_*.deb")
     machine.run("dpkg --remove keystead")
     assert not machine.holds(f"systemctl is-active {UNIT}")
     assert not machine.holds(f"test -L /etc/systemd/system/multi-user.target.wants/{UNIT}.service")

@@ -19,7 +19,8 @@ SCRIPT = ROOT / "scripts/package"
 def test_every_file_has_its_checksum():
     checked = bash("sha256sum --check SHA256SUMS", cwd=PACKAGES).splitlines()
     assert checked == sorted(f"{file.name}: OK" for file in PACKAGES.glob("keystead*"))
-    assert len(checked) == 6
+    # Six files are the program's, and four are the PKCS#11 module's.
+    assert len(checked) == 10
 
 
 def test_every_format_has_the_same_version():
@@ -58,6 +59,7 @@ def test_the_same_bytes_twice_and_a_signature(program, debs, tmp_path):
     run(*command, "--output=the second", "--sign=release", **other)
     second = tmp_path / "the second"
     assert (tmp_path / "first/SHA256SUMS").read_text() == (second / "SHA256SUMS").read_text()
+    assert len(list(second.glob("keystead*"))) == 6 and not list(second.glob("*pkcs11*"))
     bash(*blocks("docs/start/packages.md")["Verify"], cwd=second, env=variables)
 
 

@@ -15,6 +15,7 @@ from support.vault_api import free_port, serving
 
 BUILT = pathlib.Path(os.environ["KEYSTEAD_PACKAGES"])
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+ELF_MACHINES = {"amd64": 62, "arm64": 183}
 
 
 def run(*command, **how):
@@ -34,16 +35,35 @@ def file(pattern):
 
 @pytest.mark.parametrize("name, machine", MACHINES.items())
 def test_each_package_names_the_architecture_of_its_program(name, machine, tmp_path):
-    assert output("dpkg-deb", "--field", file(f"*_{name}.deb"), "Architecture") == f"{name}\n"
+    deb = file(f"keystead_*_{name}.deb")
+    assert output("dpkg-deb", "--field", deb, "Architecture") == f"{name}\n"
     query = ["rpm", "--query", "--package", "--queryformat=%{ARCH}"]
-    assert output(*query, file(f"*.{machine}.rpm")) == machine
-    assert file(f"*_{machine}.whl") and file(f"*-{name}.cdx.json")
-    output("dpkg-deb", "--extract", file(f"*_{name}.deb"), tmp_path)
+    assert output(*query, file(f"keystead-*.{machine}.rpm")) == machine
+    assert file(f"*_{machine}.whl") and file(f"keystead-*-{name}.cdx.json")
+    output("dpkg-deb", "--extract", deb, tmp_path)
     program = (tmp_path / "usr/bin/keystead").read_bytes()
-    assert program[18] == {"amd64": 62, "arm64": 183}[name]
-    with tarfile.open(file(f"*-{machine}-linux.tar.gz")) as archive:
+    assert program[18] == ELF_MACHINES[name]
+    with tarfile.open(file(f"keystead-*-{machine}-linux.tar.gz")) as archive:
         [member] = [it for it in archive if it.name.endswith("bin/keystead")]
         assert archive.extractfile(member).read() == program
+
+
+@pytest.mark.parametrize("name, machine", MACHINES.items())
+def test_each_architecture_has_a_portable_pkcs11_module(name, machine, tmp_path):
+    deb = file(f"keystead-pkcs11_*_{name}.deb")
+    glibc = output("dpkg-deb", "--field", deb, "Depends").removeprefix("libc6 (>= 2.")
+    assert int(glibc.removesuffix(")\n")) <= 28
+    query = ["rpm", "--query", "--package", "--queryformat=%{ARCH}"]
+    assert output(*query, file(f"keystead_pkcs11-*.{machine}.rpm")) == machine
+    assert file(f"keystead_pkcs11-*-{name}.cdx.json")
+    output("dpkg-deb", "--extract", deb, tmp_path)
+    library = (tmp_path / f"usr/lib/{machine}-linux-gnu/pkcs11/libkeystead-pkcs11.so").read_bytes()
+    assert library[18] == ELF_MACHINES[name]
+    for folder in ROOT, pathlib.Path.home():
+        assert f"{folder}/".encode() not in library
+    with tarfile.open(file(f"keystead_pkcs11-*-{machine}-linux.tar.gz")) as archive:
+        [member] = [member for member in archive if member.name.endswith(".so")]
+        assert archive.extractfile(member).read() == library
 
 
 @pytest.fixture
