@@ -9,6 +9,8 @@ from protocols.pkcs11.conformance.standard import CKA, CKF_EC_F_P, CKF_SIGN, CKK
 from protocols.pkcs11.conformance.tokens import QUICK_SPECS, Token
 from support.outside import der
 
+pytestmark = pytest.mark.dev("these answers of the module do not depend on replication")
+
 TRUE = b"\1"
 FALSE = b"\0"
 CURVE_IDS = {

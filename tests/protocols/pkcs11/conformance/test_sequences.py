@@ -11,6 +11,8 @@ from protocols.pkcs11.conformance.standard import CKF_SIGN, CKR, FUNCTION_COUNTS
 from support.draws import draws
 from support.plugins.sample import seed
 
+pytestmark = pytest.mark.dev("these answers of the module do not depend on replication")
+
 SEQUENCES = int(os.environ.get("KEYSTEAD_PKCS11_SEQUENCES", "4"))
 VALGRIND_SEQUENCES = 40
 STEPS_PER_SEQUENCE = 500

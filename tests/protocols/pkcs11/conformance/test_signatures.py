@@ -21,6 +21,8 @@ from protocols.pkcs11.conformance.tokens import QUICK_SPECS, SLOW_SPECS, SPECS, 
 from support.node import serving
 from support.plugins.sample import seed
 
+pytestmark = pytest.mark.dev("these answers of the module do not depend on replication")
+
 SIGNATURES = int(os.environ.get("KEYSTEAD_PKCS11_SIGNATURES", "20"))
 # The cluster takes a whole message of 1 to 4,096 bytes.
 MESSAGE_SIZES = [0, 1, 4096, 4097]
