@@ -94,6 +94,11 @@ class TestOutput:
         labels = [first_key.label, second_key.id, nested.label.replace("/", "%2F")]
         assert lines == [URI + label for label in labels]
 
+    def test_a_key_that_hides_the_others_is_named(self, setup, first_key, second_key):
+        assert "do not know the type" not in str(setup.run(second_key.alias).stderr)
+        warnings = str(setup.run(first_key.alias, second_key.alias).stderr)
+        assert f"do not know the type of {second_key.label};" in warnings
+
     def test_json(self, setup, first_key):
         option = setup.certificate_option(first_key.pem + ISSUER.pem)
         expected = {

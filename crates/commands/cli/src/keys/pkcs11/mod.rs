@@ -17,6 +17,7 @@ use keystead_pkcs11_file::{Key, MAX_KEYS, ModuleFile, location};
 use keystead_terminal::ProfileArguments;
 use keystead_terminal::output::print_result;
 use keystead_terminal::prompt::{eprint_line, warn};
+use keystead_types::KeySpec;
 use serde_json::{Value, json};
 
 #[derive(Subcommand)]
@@ -70,6 +71,7 @@ pub async fn run(Pkcs11Command::Setup(arguments): Pkcs11Command) -> Result<()> {
     }
     destination::write(&path, &file, arguments.force)?;
     explain_use(&path, &file);
+    warn_of_rare_specs(&file.keys);
     let uris = Vec::from_iter(file.keys.iter().map(Key::uri));
     let keys = Vec::from_iter(file.keys.iter().map(to_json));
     print_result(&uris.join("\n"), &json!({ "File": path.display().to_string(), "Keys": keys }))
@@ -119,6 +121,23 @@ fn explain_use(path: &Path, file: &ModuleFile) {
     if found.canonicalize().ok() != path.canonicalize().ok() {
         let (found, variable) = (found.display(), location::VARIABLE);
         warn([format!("in this shell the module reads {found}; set {variable} to {shown}")]);
+    }
+}
+
+/// Some tools give up at a key of a type that they do not know, and then use no other key either.
+fn warn_of_rare_specs(keys: &[Key]) {
+    use KeySpec::{EccNistEdwards25519, EccSecgP256k1, MlDsa44, MlDsa65, MlDsa87};
+    let is_rare = |key: &&Key| {
+        let spec = key.public_key().spec();
+        matches!(spec, EccNistEdwards25519 | EccSecgP256k1 | MlDsa44 | MlDsa65 | MlDsa87)
+    };
+    let rare_labels = Vec::from_iter(keys.iter().filter(is_rare).map(Key::label));
+    if !rare_labels.is_empty() && rare_labels.len() < keys.len() {
+        warn([format!(
+            "OpenSSL's engine or ssh-agent may use none of the keys, because they do not know the \
+             type of {}; --out gives such keys a file of their own",
+            rare_labels.join(", ")
+        )]);
     }
 }
 
