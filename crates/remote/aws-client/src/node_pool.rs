@@ -1,8 +1,10 @@
 //! Lasting connections to the machines of a cluster, which share one set of credentials.
 //!
-//! The first call reads the endpoints, the CA and the credentials. They are read again when a node
-//! rejects them, which renews a session and follows a new CA, and after an outage.
+//! The first call reads the endpoints, the CA and the credentials. The endpoints and the CA are read again
+//! every minute, and after an outage. Reading the credentials may run a program or assume a role, so that
+//! is repeated only if they do not work. This also renews a session.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +30,8 @@ use crate::transport::{
     has_rejected_credentials, is_https, tls_config,
 };
 
+/// For so long, a machine or a CA that the user has removed can stay in use.
+const MAX_AGE: Duration = Duration::from_secs(60);
 /// The pause before the cluster is asked for a role again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -47,11 +51,22 @@ pub struct NodePool {
     current: tokio::sync::Mutex<Option<Arc<Connections>>>,
 }
 
+/// The credentials for all nodes.
+#[derive(Clone)]
+struct Identity {
+    client: Client,
+    read_at: Instant,
+}
+
 struct Connections {
+    identity: Identity,
     nodes: Failover<Node>,
     node_count: usize,
-    /// A call has failed in a way that reading the settings again may cure.
+    opened_at: Instant,
+    /// Whether the next call reads the settings again, whatever their age.
     is_stale: AtomicBool,
+    /// Whether the credentials are read again together with the other settings.
+    are_credentials_doubted: AtomicBool,
 }
 
 struct Node {
@@ -73,30 +88,28 @@ impl NodePool {
         deadline: Instant,
     ) -> Result<Value> {
         let call = Call { region, operation, input, deadline };
-        let (connections, are_new) = self.connect(deadline).await?;
-        match connections.call(&call, are_new).await {
-            Err(error) if is_distrust(&error) && !are_new => {
-                self.connect(deadline).await?.0.call(&call, true).await
+        let start = Instant::now();
+        let connections = self.connect(deadline).await?;
+        match connections.call(&call).await {
+            Err(error) if is_distrust(&error) && connections.identity.read_at < start => {
+                self.connect(deadline).await?.call(&call).await
             }
             result => result,
         }
     }
 
-    /// Also returns whether this call has read the settings.
-    async fn connect(&self, deadline: Instant) -> Result<(Arc<Connections>, bool)> {
+    async fn connect(&self, deadline: Instant) -> Result<Arc<Connections>> {
         let mut last_outage = None;
         let connecting = async {
             let mut current = self.current.lock().await;
-            current.take_if(|connections| connections.is_stale.load(Ordering::Relaxed));
-            if let Some(connections) = &*current {
-                return Ok((connections.clone(), false));
+            if let Some(connections) = current.as_ref().filter(|old| old.is_current()) {
+                return Ok(connections.clone());
             }
+            let kept_identity = current.as_ref().and_then(|old| old.identity_to_keep());
             loop {
-                match Box::pin(Connections::new(&self.urls)).await {
+                match Box::pin(Connections::new(&self.urls, kept_identity.clone())).await {
                     Err(error) if is_outage(&error) => last_outage = Some(format!("{error:#}")),
-                    connections => {
-                        return Ok((current.insert(Arc::new(connections?)).clone(), true));
-                    }
+                    connections => return Ok(current.insert(Arc::new(connections?)).clone()),
                 }
                 sleep(RETRY_PAUSE).await;
             }
@@ -117,7 +130,7 @@ struct Call<'a> {
 }
 
 impl Connections {
-    async fn new(given_urls: &[String]) -> Result<Self> {
+    async fn new(given_urls: &[String], kept_identity: Option<Identity>) -> Result<Self> {
         let endpoint = endpoints::of_kms(given_urls.first().map(String::as_str)).await?;
         let mut urls = match endpoint.origin {
             Origin::Profile => machines::endpoints()?,
@@ -126,25 +139,56 @@ impl Connections {
         if urls.is_empty() {
             urls.push(endpoint.url.clone());
         }
-        let client = Client::from_environment_among(&endpoint, &urls).await?;
+        let identity = match kept_identity {
+            Some(identity) => identity,
+            None => Identity {
+                client: Client::from_environment_among(&endpoint, &urls).await?,
+                read_at: Instant::now(),
+            },
+        };
         let nodes: Vec<_> =
-            urls.into_iter().map(|url| Node::new(&client, &url)).collect::<Result<_>>()?;
-        Ok(Self { node_count: nodes.len(), nodes: Failover::new(nodes), is_stale: false.into() })
+            urls.into_iter().map(|url| Node::new(&identity.client, &url)).collect::<Result<_>>()?;
+        Ok(Self {
+            identity,
+            node_count: nodes.len(),
+            nodes: Failover::new(nodes),
+            opened_at: Instant::now(),
+            is_stale: false.into(),
+            are_credentials_doubted: false.into(),
+        })
     }
 
-    /// If the settings are old, the first sign of distrust ends the call. If they are new, the fault may
-    /// be that of one node's clock or certificate. Then the call goes on until every node has failed, and
-    /// most of them with distrust.
-    async fn call(&self, call: &Call<'_>, are_settings_new: bool) -> Result<Value> {
-        let failed_nodes = Mutex::new(Vec::new());
+    fn is_current(&self) -> bool {
+        !self.is_stale.load(Ordering::Relaxed) && self.opened_at.elapsed() < MAX_AGE
+    }
+
+    fn identity_to_keep(&self) -> Option<Identity> {
+        (!self.are_credentials_doubted.load(Ordering::Relaxed)).then(|| self.identity.clone())
+    }
+
+    /// After a denial, other credentials may have been put in place. But reading them at once would let
+    /// each denied call run a `credential_process`.
+    fn note_failure(&self, error: &Error) {
+        if is_distrust(error) || error_code(error) == Some("AccessDeniedException") {
+            self.are_credentials_doubted.store(true, Ordering::Relaxed);
+        }
+        if is_distrust(error) || is_unavailable(error) {
+            self.is_stale.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Distrust may come from one node's clock or certificate, so the other nodes get their turn. It ends
+    /// the call if all nodes show it, or if half of them do and one of those is asked again.
+    async fn call(&self, call: &Call<'_>) -> Result<Value> {
+        let distrusting_nodes = Mutex::new(HashSet::new());
         let is_final = |url: &Uri, error: &Error| {
-            let mut failed_nodes = failed_nodes.lock();
-            failed_nodes.retain(|(failed_url, _)| failed_url != url);
-            failed_nodes.push((url.clone(), is_distrust(error)));
-            let distrusting = failed_nodes.iter().filter(|(_, distrusts)| *distrusts).count();
-            let is_hopeless =
-                failed_nodes.len() == self.node_count && 2 * distrusting > self.node_count;
-            is_distrust(error) && (is_hopeless || !are_settings_new)
+            if !is_distrust(error) {
+                return false;
+            }
+            let mut distrusting_nodes = distrusting_nodes.lock();
+            let is_repeated = !distrusting_nodes.insert(url.clone());
+            let count = distrusting_nodes.len();
+            count == self.node_count || (is_repeated && 2 * count >= self.node_count)
         };
         let attempt = |node| async move {
             match Node::call(node, call).await {
@@ -159,10 +203,7 @@ impl Connections {
             }
             Err(CallError::Unavailable(failures)) => Err(Unavailable(failures).into()),
         };
-        if result.as_ref().is_err_and(|error| is_distrust(error) || is_unavailable(error)) {
-            self.is_stale.store(true, Ordering::Relaxed);
-        }
-        result
+        result.inspect_err(|error| self.note_failure(error))
     }
 }
 
@@ -199,3 +240,6 @@ fn is_outage(error: &Error) -> bool {
         || error.is::<NoAnswer>()
         || error_code(error).is_some_and(|code| OUTAGES.contains(&code))
 }
+
+#[cfg(test)]
+mod tests;

@@ -101,7 +101,7 @@ pub(crate) fn outcome_of(error: &anyhow::Error) -> ChangeOutcome {
 }
 
 /// A misspelt `https://` must not send a request over the network in clear.
-pub(crate) fn check_scheme(endpoint: &Uri) -> Result<()> {
+pub fn check_scheme(endpoint: &Uri) -> Result<()> {
     let scheme = endpoint.scheme_str().unwrap_or("http");
     if is_https(endpoint) || PLAIN_SCHEMES.iter().any(|plain| scheme.eq_ignore_ascii_case(plain)) {
         return Ok(());
