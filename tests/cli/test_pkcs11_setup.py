@@ -4,6 +4,7 @@ import base64
 import codecs
 import datetime
 import json
+import socket
 import stat
 import uuid
 
@@ -170,6 +171,35 @@ class TestRefusedKeys:
         assert first_key.id in setup.error(first_key.alias, first_key.id)
 
 
+class TestWhatWasChecked:
+    def test_a_refused_algorithm_is_named(self, setup, node, kms):
+        key = SigningKey(kms, "RSA_2048")
+        only_pss = {"StringLike": {"kms:SigningAlgorithm": "RSASSA_PSS_*"}}
+        user = new_user(node, allow("kms:GetPublicKey"), allow("kms:Sign", Condition=only_pss))
+        done = setup.run(key.alias, **variables_of(user))
+        assert done.returncode == 0
+        assert "RSASSA_PKCS1_V1_5_SHA_512" in str(done.stderr)
+
+    @pytest.mark.slow
+    def test_an_endpoint_that_does_not_answer_is_named(self, setup, node, first_key):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+            options = [f"--endpoint-url={node.endpoint}", f"--endpoint-url={url}"]
+            done = setup.run(first_key.alias, *options)
+        assert done.returncode == 0
+        assert f"cannot use {url}" in str(done.stderr)
+
+    def test_no_endpoint_without_tls_stands_in_for_one_with_tls(self, setup, node, first_key):
+        address = node.endpoint.removeprefix("http://")
+        options = [f"--endpoint-url=https://{address}", f"--endpoint-url={address}"]
+        assert "write https://" in setup.error(first_key.alias, *options)
+
+    def test_only_the_address_of_an_endpoint_is_stored(self, setup, node, first_key):
+        url = node.endpoint.replace("//", "//bob:hunter2@") + "/?token=hunter2"
+        setup.output(first_key.alias, f"--endpoint-url={url}")
+        assert "hunter2" not in setup.file.read_text()
+
+
 def as_saved(key):
     """Returns files with a key's certificate, each with the number of certificates in it."""
     chain = key.pem + ISSUER.pem + ROOT.pem
@@ -265,6 +295,13 @@ class TestReplacing:
         assert word in error and "--force" in error
         setup.output(first_key.alias, "--force", **variables)
         assert setup.file.read_text() == plain
+
+    def test_a_moved_alias_needs_force(self, setup, kms, first_key):
+        key = SigningKey(kms)
+        setup.output(key.alias)
+        kms.update_alias(AliasName=key.alias, TargetKeyId=first_key.id)
+        error = setup.error(key.alias)
+        assert key.arn in error and first_key.arn in error and "--force" in error
 
     def test_a_damaged_or_foreign_file_needs_force(self, setup, first_key):
         setup.output(first_key.alias)

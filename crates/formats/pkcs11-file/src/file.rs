@@ -64,7 +64,7 @@ impl ModuleFile {
         // The parser's whole error quotes a line, and the file may be another one, with secrets.
         let table: FileTable = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            anyhow!("line {}: {}", before.split('\n').count(), error.message())
+            anyhow!("line {}: {}", before.split('\n').count(), without_values(error.message()))
         })?;
         check_key_count(table.keys.len())?;
         let mut keys = Vec::new();
@@ -98,6 +98,14 @@ impl ModuleFile {
             ensure!(labels.insert(key.label()), "two keys have the label {}", key.label());
         }
         Ok(())
+    }
+}
+
+/// Serde's message for a wrong type has the value in quotation marks. It may be a URL with a password.
+fn without_values(message: &str) -> String {
+    match message.find('"').zip(message.rfind('"')) {
+        Some((start, end)) => [&message[..start], "\"...\"", &message[end + 1..]].concat(),
+        None => message.to_owned(),
     }
 }
 
@@ -173,8 +181,12 @@ public_key = "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="
     }
 
     #[test]
-    fn the_error_for_a_file_of_credentials_quotes_no_secret() {
-        for line in ["aws_secret_access_key = hunter2", "export AWS_SECRET_ACCESS_KEY='hunter2'"] {
+    fn no_error_quotes_a_secret() {
+        for line in [
+            "aws_secret_access_key = hunter2",
+            "export AWS_SECRET_ACCESS_KEY='hunter2'",
+            "endpoint_urls = 'https://bob:hunter2@kms.example'",
+        ] {
             assert!(!error_of(line).contains("hunter2"));
         }
     }

@@ -33,6 +33,7 @@ pub(super) fn write(path: &Path, file: &ModuleFile, is_forced: bool) -> Result<(
         metadata => Some(metadata.with_context(failed)?),
     };
     ensure!(earlier.as_ref().is_none_or(fs::Metadata::is_file), "{shown} is not a regular file");
+    ensure!(earlier.is_some() || !path.is_symlink(), "{shown} is a link that leads to no file");
     if earlier.is_some() && !is_forced {
         let earlier_file = ModuleFile::read(path)
             .context("the existing file is not one that the module reads; --force replaces it")?;
@@ -57,6 +58,13 @@ fn losses(earlier: &ModuleFile, new: &ModuleFile) -> Vec<String> {
         let label = earlier_key.label();
         match new.keys.iter().find(|key| key.label() == label) {
             None => losses.push(format!("the key {label}")),
+            Some(key) if key.arn() != earlier_key.arn() => {
+                losses.push(format!(
+                    "the key {}, because {label} is now {}",
+                    earlier_key.arn(),
+                    key.arn()
+                ));
+            }
             Some(key) if key.chain().is_empty() && !earlier_key.chain().is_empty() => {
                 losses.push(format!("the certificates of {label}"));
             }
@@ -66,9 +74,10 @@ fn losses(earlier: &ModuleFile, new: &ModuleFile) -> Vec<String> {
     let options = [
         ("--profile", earlier.profile.is_some() && new.profile.is_none()),
         ("--region", earlier.region.is_some() && new.region.is_none()),
-        ("--endpoint-url", !earlier.endpoint_urls.is_empty() && new.endpoint_urls.is_empty()),
     ];
     let lost_options = options.into_iter().filter(|(_, is_lost)| *is_lost);
     losses.extend(lost_options.map(|(option, _)| format!("the option {option}")));
+    let lost_urls = earlier.endpoint_urls.iter().filter(|url| !new.endpoint_urls.contains(url));
+    losses.extend(lost_urls.map(|url| format!("the endpoint {url}")));
     losses
 }

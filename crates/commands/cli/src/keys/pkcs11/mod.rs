@@ -1,23 +1,23 @@
 //! `keystead pkcs11 setup`: writes the file of the PKCS#11 module, and prints the URIs of its keys.
 
+mod advice;
 mod chains;
 mod destination;
 mod lookup;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_aws_client::node_pool::NodePool;
 use keystead_aws_client::profile_folder;
 use keystead_aws_client::settings::parse_endpoint;
-use keystead_aws_client::transport::base_url;
+use keystead_aws_client::transport::{base_url, check_scheme};
 use keystead_net::outbound::OutboundProxy;
-use keystead_pkcs11_file::{Key, MAX_KEYS, ModuleFile, location};
+use keystead_pkcs11_file::{Key, MAX_KEYS, ModuleFile};
 use keystead_terminal::ProfileArguments;
 use keystead_terminal::output::print_result;
-use keystead_terminal::prompt::{eprint_line, warn};
-use keystead_types::KeySpec;
+use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
 
 #[derive(Subcommand)]
@@ -66,28 +66,42 @@ pub async fn run(Pkcs11Command::Setup(arguments): Pkcs11Command) -> Result<()> {
         file.keys.push(key.with_context(|| format!("key {name}"))?);
     }
     chains::assign(chains, &mut file.keys)?;
+    if let Some(key) = file.keys.first() {
+        lookup::check_endpoints(&file.endpoint_urls, key).await;
+    }
     if arguments.out.is_none() {
         destination::create_folder_of(&path)?;
     }
     destination::write(&path, &file, arguments.force)?;
-    explain_use(&path, &file);
-    warn_of_rare_specs(&file.keys);
+    advice::print(&path, &file);
     let uris = Vec::from_iter(file.keys.iter().map(Key::uri));
     let keys = Vec::from_iter(file.keys.iter().map(to_json));
     print_result(&uris.join("\n"), &json!({ "File": path.display().to_string(), "Keys": keys }))
 }
 
 impl SetupArguments {
-    fn to_file_without_keys(&self) -> Result<ModuleFile> {
-        let mut endpoint_urls = Vec::new();
+    /// Keeps only the scheme, the host and the port, because the other parts may hold a secret.
+    fn endpoint_urls(&self) -> Result<Vec<String>> {
+        let mut urls = Vec::new();
         for given in &self.endpoint_url {
-            // This drops a password, and the misspelt scheme stays for the client to refuse.
-            let url = parse_endpoint(given)?;
-            let url = if url.scheme().is_some() { url.to_string() } else { base_url(&url)? };
-            if !endpoint_urls.contains(&url) {
-                endpoint_urls.push(url);
+            let endpoint = parse_endpoint(given)?;
+            check_scheme(&endpoint)?;
+            let url = base_url(&endpoint)?;
+            if !urls.contains(&url) {
+                urls.push(url);
             }
         }
+        let (with_tls, plain): (Vec<_>, Vec<_>) =
+            urls.iter().partition(|url| url.starts_with("https:"));
+        if let (Some(with_tls), Some(plain)) = (with_tls.first(), plain.first()) {
+            bail!(
+                "{with_tls} has TLS, but the module would go on to {plain} without it; write https://"
+            );
+        }
+        Ok(urls)
+    }
+
+    fn to_file_without_keys(&self) -> Result<ModuleFile> {
         let given = |option: &Option<String>| option.clone().filter(|text| !text.is_empty());
         let profile = match given(&self.profile.profile) {
             // The module runs in other working directories.
@@ -100,44 +114,9 @@ impl SetupArguments {
         Ok(ModuleFile {
             profile,
             region: given(&self.profile.region),
-            endpoint_urls,
+            endpoint_urls: self.endpoint_urls()?,
             keys: Vec::new(),
         })
-    }
-}
-
-fn explain_use(path: &Path, file: &ModuleFile) {
-    let shown = path.display();
-    eprint_line(&format!("Wrote {shown}. Each key has passed a dry run of Sign."));
-    eprint_line(&match &file.profile {
-        Some(profile) => {
-            format!("A program that signs must be able to read the profile {profile}.")
-        }
-        None => {
-            "A program that signs needs the same variables and credentials as this command.".into()
-        }
-    });
-    let found = location::in_use();
-    if found.canonicalize().ok() != path.canonicalize().ok() {
-        let (found, variable) = (found.display(), location::VARIABLE);
-        warn([format!("in this shell the module reads {found}; set {variable} to {shown}")]);
-    }
-}
-
-/// Some tools give up at a key of a type that they do not know, and then use no other key either.
-fn warn_of_rare_specs(keys: &[Key]) {
-    use KeySpec::{EccNistEdwards25519, EccSecgP256k1, MlDsa44, MlDsa65, MlDsa87};
-    let is_rare = |key: &&Key| {
-        let spec = key.public_key().spec();
-        matches!(spec, EccNistEdwards25519 | EccSecgP256k1 | MlDsa44 | MlDsa65 | MlDsa87)
-    };
-    let rare_labels = Vec::from_iter(keys.iter().filter(is_rare).map(Key::label));
-    if !rare_labels.is_empty() && rare_labels.len() < keys.len() {
-        warn([format!(
-            "OpenSSL's engine or ssh-agent may use none of the keys, because they do not know the \
-             type of {}; --out gives such keys a file of their own",
-            rare_labels.join(", ")
-        )]);
     }
 }
 
