@@ -73,11 +73,12 @@ jobs:
       # It installs actionlint and some of the clients.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
-      - name: Install Python, Java and Maven, which are too old in Debian
+      - name: Install Python, Java, Maven and GCC, which are too old in Debian
         run: |
           micromamba create --yes --override-channels --channel conda-forge --prefix /opt/languages \
-            "python=$(<.python-version)" openjdk=25 maven
-          ln --symbolic /opt/languages/bin/{python3,java,javac,keytool,mvn} /usr/local/bin
+            "python=$(<.python-version)" openjdk=25 maven gcc=16
+          ln --symbolic /opt/languages/bin/{python3,java,javac,keytool,jarsigner,mvn} /usr/local/bin
+          ln --symbolic /opt/languages/bin/gcc /usr/local/bin/gcc-16
       # No older cache is restored: Cargo never removes what it compiled for other dependencies.
       - if: inputs.saves-cache
         uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0

@@ -29,7 +29,7 @@ declare -A PROGRAMS_OF=(
   [protocols/grpc]="node:nodejs npm:npm $JAVA"
   [protocols/pkcs11]="pkcs11-engine:libengine-pkcs11-openssl ssh-agent:openssh-client sbsign:sbsigntool
     osslsigncode:osslsigncode jarsigner:default-jdk-headless certtool:gnutls-bin cmsutil:libnss3-tools nginx:nginx
-    strace:strace readelf:binutils"
+    strace:strace readelf:binutils gcc:gcc"
   [protocols/tang]="clevis-luks-bind:clevis-luks cryptsetup:cryptsetup-bin cracklib-check:cracklib-runtime
     /usr/libexec/tangd:tang socat:socat curl:curl jq:jq"
   [protocols/transit]="$JAVA"

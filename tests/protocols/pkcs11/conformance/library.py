@@ -13,6 +13,7 @@ from protocols.pkcs11.conformance.standard import (
     NULL,
     UNAVAILABLE_INFORMATION,
 )
+from support.pkcs11_module import COMPILE_C
 
 SLOT = 0
 WORD = 8
@@ -30,8 +31,7 @@ def unpack(data):
 def compile_driver(folder):
     source = pathlib.Path(__file__).with_name("driver.c")
     program = folder / "driver"
-    options = ["-std=gnu23", "-O1", "-Wall", "-Wextra", "-Werror"]
-    subprocess.run(["gcc", *options, "-o", program, source, "-ldl"], check=True)
+    subprocess.run([*COMPILE_C, "-o", program, source, "-ldl"], check=True)
     return program
 
 

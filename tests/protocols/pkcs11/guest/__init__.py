@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.serialization import load_der_public_key
 from support.audit_trail import keystead, output
 from support.node import whole_lines
-from support.pkcs11_module import module_path
+from support.pkcs11_module import COMPILE_C, module_path
 
 SOURCES = pathlib.Path(__file__).parent
 ANSWER_SECONDS = 300
@@ -43,8 +43,8 @@ class Result(enum.IntEnum):
 def compile_program(source, folder):
     """Compiles a C program that uses `module.h`, and returns its path."""
     program = folder / source.stem
-    options = ["-std=gnu23", "-O1", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{SOURCES}"]
-    subprocess.run(["cc", *options, "-o", program, source, SOURCES / "module.c"], check=True)
+    options = ["-pthread", f"-I{SOURCES}"]
+    subprocess.run([*COMPILE_C, *options, "-o", program, source, SOURCES / "module.c"], check=True)
     return program
 
 
