@@ -191,9 +191,23 @@ class TestCredentialProcess:
         for _ in range(5):
             host.open().succeed("sign", "finalize")
 
+    def test_a_missing_one_is_named_in_a_host_that_ignores_sigchld(self, start_host, tmp_path):
+        config = "[default]\ncredential_process = /absent/helper\n"
+        host = start_host(**with_config(tmp_path, config))
+        host.ask("sigchld ignore")
+        assert host.open().result_of("sign") == Result.FUNCTION_FAILED
+        assert "/absent/helper" in host.log()
+
     def test_a_child_gives_it_the_variables_of_the_parent(self, start_host, user, tmp_path):
         variables = with_process(tmp_path, 'echo "$CREDENTIALS"')
         start_host(**variables, CREDENTIALS=process_output(user)).open().fork("clears-variables")
+
+    def test_it_gets_the_variables_under_rtld_deepbind(self, start_host, user, tmp_path):
+        variables = with_process(tmp_path, 'echo "$CREDENTIALS"')
+        host = start_host(**variables, CREDENTIALS=process_output(user))
+        host.ask("load-deeply")
+        host.open().succeed("sign")
+        host.fork("starts-again")
 
     def test_its_output_stays_out_of_the_log(self, start_host, user, tmp_path):
         secret = user.access_key[1]

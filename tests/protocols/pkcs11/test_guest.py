@@ -54,6 +54,12 @@ def await_threads(host, count):
 
 
 class TestLibrary:
+    def test_it_imports_no_allocator_that_only_some_hosts_have(self):
+        command = ["nm", "--dynamic", "--undefined-only", "--just-symbols", module_path()]
+        imports = subprocess.check_output(command, text=True)
+        assert "malloc" in imports
+        assert "sdallocx" not in imports and "OPENSSL_memory" not in imports
+
     def test_it_exports_only_the_entry_points(self):
         command = ["nm", "--dynamic", "--defined-only", "--just-symbols", module_path()]
         symbols = subprocess.check_output(command, text=True).split()

@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
@@ -55,7 +56,11 @@ impl KilledOnDrop {
             command.process_group(0);
         }
         let program = command.get_program().display().to_string();
-        Ok(Self { child: command.spawn()?, program, has_own_group })
+        // If `exec` fails, Rust waits for the child, and panics if the host has reaped it first.
+        let spawned = catch_unwind(AssertUnwindSafe(|| command.spawn()));
+        let child =
+            spawned.map_err(|_| io::Error::other("it is missing, or cannot be executed"))??;
+        Ok(Self { child, program, has_own_group })
     }
 }
 

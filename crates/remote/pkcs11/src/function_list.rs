@@ -38,6 +38,8 @@ implement_stubs!(A B C D E F G H I J K);
 fn failure_of_stub(function: &str) -> Failure {
     match function {
         "C_GetFunctionStatus" | "C_CancelFunction" => Failure::routine(CKR_FUNCTION_NOT_PARALLEL),
+        // OpenSSL's pkcs11-provider tries this for every signature.
+        "C_GetOperationState" => Failure::routine(CKR_FUNCTION_NOT_SUPPORTED),
         _ => failure!(CKR_FUNCTION_NOT_SUPPORTED, "the module only signs"),
     }
 }

@@ -3,7 +3,7 @@
 //! The module is a guest in another program's process, which this crate calls the host. A signature
 //! passes through these files:
 //!
-//! 1. `ffi.rs` turns the host's pointers into Rust values. It has all the unsafe code.
+//! 1. `ffi/mod.rs` turns the host's pointers into Rust values. Only that module has unsafe code.
 //! 2. `library.rs` holds the state between `C_Initialize` and `C_Finalize`, and `sessions.rs` finds
 //!    the session.
 //! 3. `signing.rs` turns the mechanism and the data into a message for Sign.

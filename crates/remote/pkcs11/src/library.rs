@@ -1,7 +1,11 @@
 //! The state of the module between `C_Initialize` and `C_Finalize`.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
@@ -21,18 +25,30 @@ static LIBRARY: ArcSwapOption<Library> = ArcSwapOption::const_empty();
 
 /// What only unsafe code can find out about the host's process, or do in it.
 pub struct Host {
-    /// Whether the host has more rights than the user who has set its variables, as `sudo` has.
+    /// Whether the host has more rights than the user who has set its variables, as a setuid program has.
     pub is_privileged: bool,
+    pub variables: fn() -> BTreeMap<OsString, OsString>,
     pub with_signals_blocked: fn(&mut dyn FnMut()),
     pub run_credential_process: RunProcess,
 }
 
 pub struct Library {
     process: Process,
-    /// Whether only an ancestor of this process has called `C_Initialize`.
-    is_inherited: bool,
+    phase: Phase,
     /// Without its file, the module has no slot.
     slot: Option<Slot>,
+}
+
+/// The child of a `fork` keeps its parent's slot for good, because it may have lost the variables or the
+/// right to read the file. The workers of nginx have, and they call `C_Finalize` and `C_Initialize`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// This process has read the module's file.
+    Initialized,
+    /// Only an ancestor has called `C_Initialize`. This process may go on, or call that too.
+    Inherited,
+    InitializedInChild,
+    FinalizedInChild,
 }
 
 pub struct Slot {
@@ -44,7 +60,8 @@ pub struct Slot {
 
 impl Library {
     pub fn current() -> Result<Arc<Self>> {
-        Self::of_this_process()
+        let library = Self::of_this_process().filter(|own| own.phase != Phase::FinalizedInChild);
+        library
             .ok_or_else(|| failure!(CKR_CRYPTOKI_NOT_INITIALIZED, "C_Initialize must come first"))
     }
 
@@ -55,12 +72,23 @@ impl Library {
             if library.process == Process::current() {
                 return Some(library);
             }
-            let slot = library.slot.as_ref().map(|slot| slot.copy_with(slot.sessions.for_child()));
-            let own = Self { process: Process::current(), is_inherited: true, slot };
-            replace_library(Some(&library), Some(own));
+            let phase = match library.phase {
+                Phase::FinalizedInChild => Phase::FinalizedInChild,
+                _ => Phase::Inherited,
+            };
+            replace_library(Some(&library), Some(library.successor(phase, Sessions::for_child)));
             // Dropping it would use the parent's locks and descriptors.
             std::mem::forget(library);
         }
+    }
+
+    /// Returns a library of this process with the same token, which has no thread yet.
+    fn successor(&self, phase: Phase, next_sessions: fn(&Sessions) -> Sessions) -> Self {
+        let slot = self.slot.as_ref().map(|slot| {
+            let sessions = next_sessions(&slot.sessions);
+            Slot::new(slot.token.clone(), slot.network_settings.clone(), sessions)
+        });
+        Self { process: Process::current(), phase, slot }
     }
 
     pub fn initialize(arguments: Option<&CK_C_INITIALIZE_ARGS>, host: &Host) -> Result<()> {
@@ -69,15 +97,21 @@ impl Library {
             log::follow_variable();
         }
         arguments.map_or(Ok(()), check_arguments)?;
-        let slot = match &earlier {
-            None => Slot::read(host)?,
-            // The child may have lost the variables or the right to read the file, as nginx's workers do.
-            Some(library) if library.is_inherited => {
-                library.slot.as_ref().map(|slot| slot.copy_with(Sessions::default()))
+        let library = match &earlier {
+            Some(earlier)
+                if matches!(earlier.phase, Phase::Initialized | Phase::InitializedInChild) =>
+            {
+                return Err(Failure::routine(CKR_CRYPTOKI_ALREADY_INITIALIZED));
             }
-            Some(_) => return Err(Failure::routine(CKR_CRYPTOKI_ALREADY_INITIALIZED)),
+            Some(earlier) if earlier.slot.is_some() => {
+                earlier.successor(Phase::InitializedInChild, |_| Sessions::default())
+            }
+            _ => Self {
+                process: Process::current(),
+                phase: Phase::Initialized,
+                slot: Slot::read(host)?,
+            },
         };
-        let library = Self { process: Process::current(), is_inherited: false, slot };
         if !replace_library(earlier.as_ref(), Some(library)) {
             return Err(Failure::routine(CKR_CRYPTOKI_ALREADY_INITIALIZED));
         }
@@ -86,7 +120,10 @@ impl Library {
     }
 
     pub fn finalize(self: &Arc<Self>) -> Result<()> {
-        let is_first = replace_library(Some(self), None);
+        let is_in_child = self.phase != Phase::Initialized;
+        let remainder =
+            is_in_child.then(|| self.successor(Phase::FinalizedInChild, |_| Sessions::default()));
+        let is_first = replace_library(Some(self), remainder);
         require!(is_first, CKR_CRYPTOKI_NOT_INITIALIZED, "another thread has called C_Finalize");
         self.stop();
         Ok(())
@@ -152,9 +189,14 @@ impl Slot {
         let ModuleFile { profile, region, endpoint_urls, keys } = file;
         let token = Token::new(keys)
             .map_err(|error| failure!(CKR_FUNCTION_FAILED, "read {}: {error:#}", path.display()))?;
-        // The host may change its variables later, while the module's thread reads them.
-        let variables =
-            if host.is_privileged { BTreeMap::new() } else { std::env::vars_os().collect() };
+        let variables = if host.is_privileged {
+            check_only_root_may_write(&path)?;
+            // The caller's SSL_CERT_FILE would choose the system's CAs.
+            BTreeMap::from([("KEYSTEAD_CA_BUNDLE_ONLY".into(), "true".into())])
+        } else {
+            // This is a copy, because the host may change its variables while the module reads them.
+            (host.variables)()
+        };
         let guest = Guest { variables, profile, region, run_process: host.run_credential_process };
         let with_signals_blocked = host.with_signals_blocked;
         let settings = network_thread::Settings { guest, endpoint_urls, with_signals_blocked };
@@ -169,11 +211,12 @@ impl Slot {
         let network_thread = NetworkThread::new(network_settings.clone());
         Self { token, sessions, network_settings, network_thread }
     }
+}
 
-    /// Returns a slot with the same token, which has no thread yet.
-    fn copy_with(&self, sessions: Sessions) -> Self {
-        Self::new(self.token.clone(), self.network_settings.clone(), sessions)
-    }
+fn check_only_root_may_write(path: &Path) -> Result<()> {
+    let is_safe = fs::metadata(path).is_ok_and(|file| file.uid() == 0 && file.mode() & 0o022 == 0);
+    require!(is_safe, CKR_FUNCTION_FAILED, "others than root may write {}", path.display());
+    Ok(())
 }
 
 fn is_absent(error: &io::Error) -> bool {

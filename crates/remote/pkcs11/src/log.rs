@@ -86,7 +86,7 @@ pub fn capture_panics() {
 /// The report leaves out the panic's message, because that could quote a secret.
 fn report_panic(panic: &PanicHookInfo<'_>) {
     let place = panic.location().map(ToString::to_string).unwrap_or_default();
-    write(&format!("the module has a bug: it panicked at {place}"));
+    write(&format!("the module has caught a panic at {place}"));
 }
 
 #[cfg(test)]

@@ -91,8 +91,12 @@ impl NetworkThread {
             State::Stopped => false,
         };
         if needs_start {
-            let thread = RunningThread::start(&self.settings)
-                .map_err(|error| failure!(CKR_FUNCTION_FAILED, "start a thread: {error}"))?;
+            let thread = RunningThread::start(&self.settings).map_err(|error| {
+                failure!(
+                    CKR_FUNCTION_FAILED,
+                    "start a thread, which the program may forbid: {error}"
+                )
+            })?;
             *state = State::Running(thread);
         }
         if let State::Running(thread) = &*state {

@@ -137,14 +137,7 @@ struct Operations {
     is_signing_in_parts: bool,
 }
 
-/// The arguments of `C_Sign` or `C_SignFinal`.
-pub struct FinalArguments<'a> {
-    /// The data of `C_Sign`.
-    pub whole_data: Option<&'a [u8]>,
-    /// The length of the host's buffer, or 0 if it has given none.
-    pub buffer_len: usize,
-}
-
+/// What `C_Sign` or `C_SignFinal` has to do.
 pub enum NextStep {
     /// The buffer is too short for a signature of this length, and the operation goes on.
     AskForBuffer(usize),
@@ -202,18 +195,22 @@ impl Session {
         Ok(())
     }
 
-    /// Every result but [`NextStep::AskForBuffer`] ends the operation.
-    pub fn finish_signing(&self, arguments: Result<FinalArguments<'_>>) -> Result<NextStep> {
+    /// Only `C_Sign` has `whole_data`. Every result but [`NextStep::AskForBuffer`] ends the operation.
+    pub fn finish_signing(
+        &self,
+        whole_data: Result<Option<&[u8]>>,
+        buffer_len: Result<usize>,
+    ) -> Result<NextStep> {
         let mut operations = self.operations();
         let mut signing = operations.signing.take().ok_or_else(|| not_begun("C_SignInit"))?;
-        let FinalArguments { whole_data, buffer_len } = arguments?;
+        let whole_data = whole_data?;
         require!(
             whole_data.is_none() || !operations.is_signing_in_parts,
             CKR_OPERATION_ACTIVE,
             "only C_SignFinal can follow C_SignUpdate"
         );
         let signature_len = signing.signature_len();
-        if buffer_len < signature_len {
+        if buffer_len? < signature_len {
             operations.signing = Some(signing);
             return Ok(NextStep::AskForBuffer(signature_len));
         }

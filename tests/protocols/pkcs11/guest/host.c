@@ -142,6 +142,11 @@ static CK_RV behave_as_child(const char *behaviour) {
   } else if (!strcmp(behaviour, "clears-variables")) {
     clearenv();
     use_module_once(&result);
+  } else if (!strcmp(behaviour, "starts-again")) {
+    /* As the workers of nginx do with OpenSSL's pkcs11-provider. */
+    clearenv();
+    result = module->C_Finalize(nullptr);
+    if (result == CKR_OK) use_module_once(&result);
   } else if (!strcmp(behaviour, "closes-files")) {
     /* As a daemon does. The numbers of the module's descriptors then belong to other files. */
     constexpr int LAST_REUSED = 40;
@@ -208,6 +213,13 @@ static void use_openssl(const char *text) {
   for (size_t index = 0; index < sizeof digest; index++) printf("%02x", digest[index]);
 }
 
+/* Loads the module as OpenSSL's pkcs11-provider does. Naming `environ` gives this program a copy of that
+ * pointer, as many programs have one. */
+static void load_deeply() {
+  require(environ != nullptr, "the host has no variables");
+  if (!dlopen(module_path, RTLD_NOW | RTLD_DEEPBIND)) require(false, dlerror());
+}
+
 static void print_slot_count() {
   CK_ULONG slots = 0;
   require(module->C_GetSlotList(false, nullptr, &slots) == CKR_OK, "C_GetSlotList failed");
@@ -219,6 +231,7 @@ static void run(const char *line) {
   char word[256];
   int number;
   if (!strcmp(line, "load")) library = load_module(module_path);
+  else if (!strcmp(line, "load-deeply")) load_deeply();
   else if (!strcmp(line, "unload")) require(!dlclose(library), "dlclose failed");
   else if (!strcmp(line, "initialize")) printf("%lu", initialize_module());
   else if (!strcmp(line, "finalize")) printf("%lu", module->C_Finalize(nullptr));

@@ -1,4 +1,4 @@
-//! The standard's entry points, and the calls into the C library. This is the crate's only unsafe code.
+//! The standard's entry points. This file and `host.rs` have all the unsafe code of the crate.
 //!
 //! # Safety
 //!
@@ -8,23 +8,20 @@
 #![allow(unsafe_code, unsafe_op_in_unsafe_fn)]
 #![expect(non_snake_case, reason = "the entry points have the standard's names")]
 
+mod host;
+
 use std::ffi::CStr;
-use std::mem::MaybeUninit;
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::ptr;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use cryptoki_sys::*;
-use keystead_aws_client::guest::RunningProcess;
 
-use crate::failure::{Failure, Result, failure, require};
+use crate::descriptions;
+use crate::failure::{Failure, Result, require};
 use crate::function_list::function_list;
-use crate::library::{Host, Library, Slot};
+use crate::library::{Library, Slot};
 use crate::log::{self, run_logged};
 use crate::mechanism::{MAX_CONTEXT_LEN, Mechanism, Parameter};
-use crate::sessions::{FinalArguments, NextStep, Session};
-use crate::{credential_process, descriptions, fork};
+use crate::sessions::{NextStep, Session};
 
 type Handle = CK_ULONG;
 
@@ -76,13 +73,8 @@ unsafe extern "C" fn C_GetInterface(
 unsafe extern "C" fn C_Initialize(arguments: CK_VOID_PTR) -> CK_RV {
     run_logged("C_Initialize", || {
         log::capture_panics();
-        register_fork_handlers()?;
-        let host = Host {
-            is_privileged: libc::getauxval(libc::AT_SECURE) != 0,
-            with_signals_blocked,
-            run_credential_process,
-        };
-        Library::initialize(arguments.cast::<CK_C_INITIALIZE_ARGS>().as_ref(), &host)
+        host::register_fork_handlers()?;
+        Library::initialize(arguments.cast::<CK_C_INITIALIZE_ARGS>().as_ref(), &host::describe())
     })
 }
 
@@ -263,7 +255,9 @@ unsafe extern "C" fn C_Sign(
 ) -> CK_RV {
     in_session("C_Sign", session, |slot, session| {
         let whole_data = slice(data, data_len).map(Some);
-        finish_signing(slot, session, whole_data, signature, signature_len)
+        let step = session.finish_signing(whole_data, capacity(signature, signature_len))?;
+        // The data is no longer borrowed, so it may share its buffer with the signature.
+        write_signature(slot, step, signature, signature_len)
     })
 }
 
@@ -275,7 +269,8 @@ unsafe extern "C" fn C_SignUpdate(session: Handle, part: *mut u8, part_len: CK_U
 
 unsafe extern "C" fn C_SignFinal(session: Handle, signature: *mut u8, len: *mut CK_ULONG) -> CK_RV {
     in_session("C_SignFinal", session, |slot, session| {
-        finish_signing(slot, session, Ok(None), signature, len)
+        let step = session.finish_signing(Ok(None), capacity(signature, len))?;
+        write_signature(slot, step, signature, len)
     })
 }
 
@@ -284,9 +279,7 @@ extern "C" fn C_SeedRandom(session: Handle, _seed: *mut u8, _len: CK_ULONG) -> C
 }
 
 extern "C" fn C_GenerateRandom(session: Handle, _buffer: *mut u8, _len: CK_ULONG) -> CK_RV {
-    in_session("C_GenerateRandom", session, |_, _| {
-        Err(failure!(CKR_RANDOM_NO_RNG, "the module only signs"))
-    })
+    in_session("C_GenerateRandom", session, |_, _| Err(Failure::routine(CKR_RANDOM_NO_RNG)))
 }
 
 fn in_slot(function: &str, slot: Handle, work: impl FnOnce(&Slot) -> Result<()>) -> CK_RV {
@@ -305,18 +298,13 @@ fn in_session(
     })
 }
 
-/// The data and the signature may share one buffer, so nothing is written while the data is borrowed.
-unsafe fn finish_signing(
+unsafe fn write_signature(
     slot: &Slot,
-    session: &Session,
-    whole_data: Result<Option<&[u8]>>,
+    step: NextStep,
     buffer: *mut u8,
     len: *mut CK_ULONG,
 ) -> Result<()> {
-    let arguments = whole_data.and_then(|whole_data| {
-        Ok(FinalArguments { whole_data, buffer_len: capacity(buffer, len)? })
-    });
-    match session.finish_signing(arguments)? {
+    match step {
         NextStep::AskForBuffer(needed_len) => report_needed_len(needed_len, buffer, len),
         NextStep::CallSign(request) => write_list(&slot.network_thread.sign(request)?, buffer, len),
     }
@@ -384,49 +372,4 @@ unsafe fn write_list<T: Copy>(items: &[T], buffer: *mut T, len: *mut CK_ULONG) -
 unsafe fn report_needed_len<T>(needed: usize, buffer: *mut T, len: *mut CK_ULONG) -> Result<()> {
     write(len, || Ok(needed as CK_ULONG))?;
     if buffer.is_null() { Ok(()) } else { Err(Failure::routine(CKR_BUFFER_TOO_SMALL)) }
-}
-
-fn register_fork_handlers() -> Result<()> {
-    static ARE_REGISTERED: AtomicBool = AtomicBool::new(false);
-    if ARE_REGISTERED.swap(true, Ordering::Relaxed) {
-        return Ok(());
-    }
-    // SAFETY: the module is never unloaded, and the handler for the child only writes atomics.
-    let status = unsafe {
-        let in_parent = fork::after_fork_in_parent;
-        libc::pthread_atfork(
-            Some(fork::before_fork),
-            Some(in_parent),
-            Some(fork::after_fork_in_child),
-        )
-    };
-    ARE_REGISTERED.store(status == 0, Ordering::Relaxed);
-    require!(status == 0, CKR_HOST_MEMORY, "pthread_atfork has failed");
-    Ok(())
-}
-
-fn with_signals_blocked(work: &mut dyn FnMut()) {
-    let mut all_signals = MaybeUninit::uninit();
-    let mut earlier_mask = MaybeUninit::uninit();
-    // SAFETY: each set is written before it is read. With these arguments, no call can fail.
-    unsafe {
-        libc::sigfillset(all_signals.as_mut_ptr());
-        libc::pthread_sigmask(libc::SIG_SETMASK, all_signals.as_ptr(), earlier_mask.as_mut_ptr());
-        work();
-        libc::pthread_sigmask(libc::SIG_SETMASK, earlier_mask.as_ptr(), ptr::null_mut());
-    }
-}
-
-/// The process must not inherit the blocked signals of the module's thread.
-fn run_credential_process(mut command: Command) -> RunningProcess {
-    // SAFETY: the closure calls only functions that are safe between `fork` and `exec`.
-    unsafe {
-        command.pre_exec(|| {
-            let mut no_signals = MaybeUninit::uninit();
-            libc::sigemptyset(no_signals.as_mut_ptr());
-            libc::pthread_sigmask(libc::SIG_SETMASK, no_signals.as_ptr(), ptr::null_mut());
-            Ok(())
-        });
-    }
-    Box::pin(credential_process::run(command))
 }
