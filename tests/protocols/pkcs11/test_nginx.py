@@ -24,7 +24,8 @@ pytestmark = pytest.mark.root
 WORKER_COUNT = 3
 # With `reuseport`, the kernel spreads the connections over all workers.
 CONFIGURATION = """
-ssl_engine pkcs11;
+{top_of_recipe}
+env KEYSTEAD_PKCS11_CONFIG;
 user nobody nogroup;
 worker_processes {worker_count};
 pid {folder}/nginx.pid;
@@ -55,8 +56,9 @@ class Nginx:
         self.machine = machine
         self.folder = machine.folder
         [self.port] = ports.take(1)
-        [recipe] = blocks(PAGE, ["nginx"])["nginx"]
+        top_of_recipe, recipe = blocks(PAGE, ["nginx"])["nginx"]
         configuration = CONFIGURATION.format(
+            top_of_recipe=top_of_recipe,
             worker_count=WORKER_COUNT,
             folder=self.folder,
             port=self.port,
@@ -72,7 +74,7 @@ class Nginx:
         self.machine.run(
             "unset PKCS11_MODULE_PATH HOME\n"
             "unshare --mount sh -c 'mount --bind modules /usr/share/p11-kit/modules &&"
-            f" exec nginx -e {self.folder}/error.log -c {self.folder}/nginx.conf'",
+            f" exec /usr/sbin/nginx -e {self.folder}/error.log -c {self.folder}/nginx.conf'",
             AWS_CA_BUNDLE=shutil.copy(self.machine.node.authority, self.folder),
             KEYSTEAD_PKCS11_CONFIG=str(self.folder / "installed.toml"),
             KEYSTEAD_PKCS11_LOG="stderr",
@@ -96,6 +98,22 @@ class Nginx:
             return len(workers) == WORKER_COUNT and workers.isdisjoint(old_workers)
 
         eventually(is_reloaded, 30, self.errors)
+
+    def upgrade(self):
+        """Replaces the master with a new process, as Debian's package does."""
+        old_master = self.master
+        pid_file = self.folder / "nginx.pid"
+        old_pid_file = self.folder / "nginx.pid.oldbin"
+        os.kill(old_master, signal.SIGUSR2)
+        eventually(
+            lambda: old_pid_file.exists() and pid_file.exists() and pid_file.read_text(),
+            30,
+            self.errors,
+        )
+        self.master = int(pid_file.read_text())
+        os.kill(old_master, signal.SIGQUIT)
+        eventually(lambda: not old_pid_file.exists(), 30, self.errors)
+        eventually(lambda: len(self.workers()) == WORKER_COUNT, 30, self.errors)
 
     def workers(self):
         children = pathlib.Path(f"/proc/{self.master}/task/{self.master}/children")
@@ -210,3 +228,10 @@ def test_nginx_serves_while_each_node_in_turn_hangs_or_is_dead():
             node.kill()
             nginx.request_from_each_worker()
             cluster.start()
+
+
+@pytest.mark.slow
+def test_nginx_keeps_its_credential_when_its_program_is_upgraded():
+    with running() as cluster, serving(cluster, "ECC_NIST_P256") as nginx:
+        nginx.upgrade()
+        nginx.request_from_each_worker()
