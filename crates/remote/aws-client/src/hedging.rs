@@ -65,7 +65,7 @@ impl<Node: Display> Failover<Node> {
                 biased;
                 Some(ended) = running.next() => ended,
                 () = sleep_until(deadline) => return Err(self.unavailable(&failures)),
-                () = sleep_until(next) => {
+                () = wait_until(next) => {
                     let has_room =
                         |turn: &usize| running_at[(first + turn) % count] < MAX_RUNNING.div_ceil(count);
                     if let Some(turn) = (started..started + count).find(has_room) {
@@ -105,6 +105,13 @@ impl<Node: Display> Failover<Node> {
             node => format!("{node}: {failure}"),
         });
         CallError::Unavailable(each.collect::<Vec<_>>().join("; "))
+    }
+}
+
+/// Tokio's timer fires only at its next tick, which would delay every call by a millisecond.
+async fn wait_until(time: Instant) {
+    if time > Instant::now() {
+        sleep_until(time).await;
     }
 }
 
