@@ -29,7 +29,8 @@ THREADS = 8
 STARTS = 21
 SPECS = {"RSA-2048": "RSA_2048", "P-256": "ECC_NIST_P256", "Ed25519": "ECC_NIST_EDWARDS25519"}
 # The signed trail stays. Only the tests' copy of it as a file of JSON is discarded.
-SETTINGS = {"audit": {"path": "/dev/null"}}
+# The default quotas are below the rates that a node reaches.
+SETTINGS = {"audit": {"path": "/dev/null"}, "request_quota": [{"rsa": 10**6, "ecc": 10**6}]}
 # `keystead cluster bench` learns a key's algorithm from DescribeKey.
 ACTIONS = ["kms:Sign", "kms:GetPublicKey", "kms:DescribeKey"]
 
