@@ -5,14 +5,16 @@
 //!
 //! - What the module locks or connects belongs to one [`Process`]. A child makes its own, and neither
 //!   uses nor drops what it has inherited: dropping would end the parent's connections.
-//! - Libraries have global locks too, such as that of AWS-LC's random generator. So a thread that
-//!   runs their code is [`Busy`], and `fork` waits until no thread is. A thread that waits for the
-//!   cluster is not busy, so `fork` rarely waits longer than a millisecond.
+//! - Libraries have global locks too, such as those of `getaddrinfo` and of AWS-LC's random generator. So
+//!   a thread that runs their code is [`Busy`], and `fork` waits until no thread is. A thread that waits
+//!   for the cluster is not busy, so `fork` rarely waits longer than a millisecond.
 
 use std::cell::Cell;
+use std::fs;
 use std::marker::PhantomData;
+use std::path::Path;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -24,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_micros(100);
 static GENERATION: AtomicU64 = AtomicU64::new(0);
 static FORKS_IN_PROGRESS: AtomicUsize = AtomicUsize::new(0);
 static BUSY_THREADS: AtomicUsize = AtomicUsize::new(0);
+/// The ids of the module's threads that have ended last, or 0.
+static ENDING_THREADS: [AtomicU32; 32] = [const { AtomicU32::new(0) }; 32];
+static ENDED_THREAD_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static IS_BUSY: Cell<bool> = const { Cell::new(false) };
@@ -83,10 +88,29 @@ pub fn become_idle() {
     }
 }
 
+/// The last call of a thread of the module. The libraries' destructors run after it and take locks too,
+/// so `fork` also waits until the thread is gone. That needs `/proc`.
+pub fn end_thread() {
+    let link = fs::read_link("/proc/thread-self").unwrap_or_default();
+    if let Some(id) = link.file_name().and_then(|name| name.to_str()?.parse().ok()) {
+        let position = ENDED_THREAD_COUNT.fetch_add(1, SeqCst) % ENDING_THREADS.len();
+        ENDING_THREADS[position].store(id, SeqCst);
+    }
+    become_idle();
+}
+
+fn is_gone(ending_thread: &AtomicU32) -> bool {
+    let id = ending_thread.load(SeqCst);
+    let is_gone = id == 0 || !Path::new(&format!("/proc/self/task/{id}")).exists();
+    is_gone && ending_thread.compare_exchange(id, 0, SeqCst, SeqCst).is_ok()
+}
+
 /// A busy thread may itself fork, to start a `credential_process`. That child only calls `exec`.
 pub extern "C" fn before_fork() {
     FORKS_IN_PROGRESS.fetch_add(1, SeqCst);
-    wait_until(|| IS_BUSY.get() || BUSY_THREADS.load(SeqCst) == 0);
+    if !IS_BUSY.get() {
+        wait_until(|| BUSY_THREADS.load(SeqCst) == 0 && ENDING_THREADS.iter().all(is_gone));
+    }
 }
 
 pub extern "C" fn after_fork_in_parent() {
