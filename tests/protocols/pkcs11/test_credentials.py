@@ -3,6 +3,7 @@
 import contextlib
 import datetime
 import json
+import os
 import pathlib
 import re
 import signal
@@ -296,6 +297,43 @@ class TestMachines:
     def test_the_only_machine_never_answers(self, start_host, silent_url):
         host = start_host(AWS_ENDPOINT_URL_KMS=silent_url).open()
         assert silent_url in failure_line(host, Result.DEVICE_ERROR)
+
+
+def keep_signing_on_own_connections(host):
+    """Returns when the host's threads have connections, which are the only blocking sockets."""
+
+    def has_blocking_socket():
+        for number, target in host.descriptors().items():
+            with contextlib.suppress(FileNotFoundError):
+                flags = re.search(r"flags:\s+(\d+)", (host.proc / f"fdinfo/{number}").read_text())
+                if target.startswith("socket:") and not int(flags[1], 8) & os.O_NONBLOCK:
+                    return True
+        return False
+
+    host.ask("start-signing 8")
+    eventually(has_blocking_socket, 60, host.describe)
+
+
+class TestBusyHost:
+    @pytest.mark.parametrize("fault", ["cut", pytest.param("silent", marks=pytest.mark.slow)])
+    def test_no_signature_fails_when_its_machine_does(self, start_host, links, fault):
+        host = start_host(*(f"--endpoint-url={url_of(link)}" for link in links)).open()
+        keep_signing_on_own_connections(host)
+        if fault == "cut":
+            links[0].cut()
+        else:
+            links[0].delay = 3 * LIMIT_SECONDS
+        wanted = len(host.signatures()) + 50
+        eventually(lambda: len(host.signatures()) >= wanted, LIMIT_SECONDS, host.describe)
+        assert set(host.stop_threads()) == {Result.OK}, host.describe()
+
+    def test_a_disabled_key_stops_the_next_signature(self, start_host, tls_node):
+        kms = tls_node.client()
+        host = start_host(key=Key.create(kms)).open()
+        keep_signing_on_own_connections(host)
+        host.stop_threads()
+        kms.disable_key(KeyId=host.key.arn)
+        assert "DisabledException" in failure_line(host, Result.FUNCTION_REJECTED)
 
 
 class TestLog:

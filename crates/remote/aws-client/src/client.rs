@@ -274,7 +274,7 @@ impl Client {
             .context("STS named no caller")
     }
 
-    fn signed_request(
+    pub(crate) fn signed_request(
         &self,
         region: &str,
         service: &str,

@@ -20,7 +20,7 @@ use crate::route::{Route, Trust};
 use crate::sections::Section;
 use crate::settings::parse_endpoint;
 use crate::shared_files::SharedFiles;
-use crate::transport::is_https;
+use crate::transport::{host_and_port, is_https};
 use crate::{machines, profile_folder};
 
 /// A person waits for each step of the comparison, and sees nothing meanwhile.
@@ -100,10 +100,4 @@ async fn addresses_of(host: &str, port: u16) -> HashSet<SocketAddr> {
         Ok(Ok(addresses)) => addresses.collect(),
         _ => HashSet::new(),
     }
-}
-
-fn host_and_port(endpoint: &Uri) -> (String, u16) {
-    let host = endpoint.host().unwrap_or_default().trim_matches(['[', ']']);
-    let port = endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 });
-    (host.to_owned(), port)
 }

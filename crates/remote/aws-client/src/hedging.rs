@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::transport::{ServiceError, has_rejected_credentials};
 
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
-const HEDGE_DELAY: Duration = Duration::from_millis(400);
+pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The attempts of one call that may run at once, unless there are more nodes. One URL gets several,
 /// because it may be that of a load balancer. Without a bound, slow nodes would get ever more load.
 const MAX_RUNNING: usize = 3;
@@ -44,6 +44,11 @@ impl<Node: Display> Failover<Node> {
 
     pub fn with_hedge_delay(self, hedge_delay: Duration) -> Self {
         Self { hedge_delay, ..self }
+    }
+
+    /// Returns the node that the next call tries first.
+    pub(crate) fn preferred(&self) -> &Node {
+        &self.nodes[self.preferred_index.load(Ordering::Relaxed)]
     }
 
     /// Calls a read-only operation, and retries until success, a permanent error or the deadline.

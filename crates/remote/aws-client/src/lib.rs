@@ -2,6 +2,7 @@
 //! and credentials in the same way as the AWS tools.
 #![forbid(unsafe_code)]
 
+pub mod blocking;
 mod client;
 pub mod client_settings;
 pub mod conflict;

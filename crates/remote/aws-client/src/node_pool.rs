@@ -15,10 +15,11 @@ use http::Uri;
 use keystead_net::client::{PooledClient, PooledRequestError};
 use keystead_net::trusted_cas;
 use parking_lot::Mutex;
-use rustls::RootCertStore;
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::blocking::BlockingConnection;
 use crate::client::Client;
 use crate::endpoints::{self, Origin};
 use crate::failover::OUTAGES;
@@ -71,6 +72,7 @@ struct Connections {
 
 struct Node {
     client: Client,
+    tls: ClientConfig,
     pool: PooledClient,
 }
 
@@ -96,6 +98,15 @@ impl NodePool {
             }
             result => result,
         }
+    }
+
+    /// Opens a connection to the node that has answered last. It expires together with the pool's settings.
+    pub async fn open_blocking(&self, deadline: Instant) -> Result<BlockingConnection> {
+        let connections = self.connect(deadline).await?;
+        let node = connections.nodes.preferred();
+        let expires_at = (connections.opened_at + MAX_AGE).into_std();
+        let opening = BlockingConnection::open(node.client.clone(), node.tls.clone(), expires_at);
+        timeout_at(deadline, opening).await?
     }
 
     async fn connect(&self, deadline: Instant) -> Result<Arc<Connections>> {
@@ -214,7 +225,8 @@ impl Node {
             true => tls_config(url)?,
             false => trusted_cas::client_config(RootCertStore::empty())?,
         };
-        Ok(Self { client: client.at(base_url(url)?.parse()?), pool: PooledClient::new(tls, None) })
+        let pool = PooledClient::new(tls.clone(), None);
+        Ok(Self { client: client.at(base_url(url)?.parse()?), tls, pool })
     }
 
     async fn call(&self, call: &Call<'_>) -> Result<Value> {

@@ -190,6 +190,12 @@ pub fn is_https(endpoint: &Uri) -> bool {
     endpoint.scheme_str() == Some("https")
 }
 
+pub(crate) fn host_and_port(endpoint: &Uri) -> (String, u16) {
+    let host = endpoint.host().unwrap_or_default().trim_matches(['[', ']']);
+    let port = endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 });
+    (host.to_owned(), port)
+}
+
 pub fn is_of_aws(endpoint: &Uri) -> bool {
     endpoint
         .host()

@@ -7,7 +7,7 @@
 //! 2. `library.rs` holds the state between `C_Initialize` and `C_Finalize`, and `sessions.rs` finds
 //!    the session.
 //! 3. `signing.rs` turns the mechanism and the data into a message for Sign.
-//! 4. `network_thread.rs` calls the cluster.
+//! 4. `network_thread.rs` calls the cluster, unless `shortcut.rs` has an open connection.
 //! 5. `sign_request.rs` checks the signature, and encodes it for the host.
 //!
 //! `fork.rs` explains how the child of a `fork` goes on.
@@ -24,6 +24,7 @@ mod mechanism;
 mod network_thread;
 mod objects;
 mod sessions;
+mod shortcut;
 mod sign_request;
 mod signing;
 mod token;

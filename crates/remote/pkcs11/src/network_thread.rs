@@ -18,6 +18,7 @@ use tokio::runtime::{self, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::failure::{Failure, Result, failure};
+use crate::shortcut::Shortcut;
 use crate::sign_request::SignRequest;
 use crate::{fork, log};
 
@@ -26,6 +27,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// How much longer a caller waits, so that the thread can report the cause of a timeout.
 const TIME_FOR_REPORT: Duration = Duration::from_millis(500);
 const TIME_FOR_STOP: Duration = Duration::from_secs(1);
+/// If requests follow each other so quickly, the host gets a [`Shortcut`].
+const SHORT_INTERVAL: Duration = Duration::from_millis(2);
 const STACK_BYTES: usize = 2 << 20;
 
 /// How the thread finds the cluster and the credentials.
@@ -40,6 +43,7 @@ pub struct Settings {
 pub struct NetworkThread {
     settings: Arc<Settings>,
     state: Mutex<State>,
+    shortcut: Arc<Shortcut>,
 }
 
 enum State {
@@ -63,14 +67,19 @@ struct Job {
 
 impl NetworkThread {
     pub fn new(settings: Arc<Settings>) -> Self {
-        Self { settings, state: Mutex::new(State::NotStarted) }
+        Self { settings, state: Mutex::new(State::NotStarted), shortcut: Arc::new(Shortcut::new()) }
     }
 
     /// Calls Sign, and returns the signature.
     pub fn sign(&self, request: SignRequest) -> Result<Vec<u8>> {
+        let deadline = Instant::now() + TIME_LIMIT;
+        if let Some(signature) = self.shortcut.sign(&request) {
+            return Ok(signature);
+        }
         let (reply, answer) = mpsc::sync_channel(1);
-        self.submit(Job { request, deadline: Instant::now() + TIME_LIMIT, reply })?;
-        match answer.recv_timeout(TIME_LIMIT + TIME_FOR_REPORT) {
+        self.submit(Job { request, deadline, reply })?;
+        let remaining_time = deadline.saturating_duration_since(Instant::now());
+        match answer.recv_timeout(remaining_time + TIME_FOR_REPORT) {
             Ok(signature) => signature,
             Err(RecvTimeoutError::Timeout) => Err(failure!(
                 CKR_DEVICE_ERROR,
@@ -91,12 +100,13 @@ impl NetworkThread {
             State::Stopped => false,
         };
         if needs_start {
-            let thread = RunningThread::start(&self.settings).map_err(|error| {
-                failure!(
-                    CKR_FUNCTION_FAILED,
-                    "start a thread, which the program may forbid: {error}"
-                )
-            })?;
+            let thread =
+                RunningThread::start(&self.settings, self.shortcut.clone()).map_err(|error| {
+                    failure!(
+                        CKR_FUNCTION_FAILED,
+                        "start a thread, which the program may forbid: {error}"
+                    )
+                })?;
             *state = State::Running(thread);
         }
         if let State::Running(thread) = &*state {
@@ -108,6 +118,7 @@ impl NetworkThread {
 
     /// Cancels all calls, closes the connections, and ends the thread for good.
     pub fn stop(&self) {
+        self.shortcut.pause();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let State::Running(thread) = std::mem::replace(&mut *state, State::Stopped) else { return };
         drop(state);
@@ -120,13 +131,16 @@ impl NetworkThread {
 
 impl RunningThread {
     #[expect(clippy::disallowed_methods, reason = "the next signature restarts this thread")]
-    fn start(settings: &Arc<Settings>) -> io::Result<Self> {
+    fn start(settings: &Arc<Settings>, shortcut: Arc<Shortcut>) -> io::Result<Self> {
         let _busy = fork::Busy::begin();
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
+            // Each lookup of a name has a short-lived thread, in which the C library takes locks.
             .thread_name("keystead-dns")
-            .thread_keep_alive(Duration::from_millis(100))
+            .thread_keep_alive(Duration::ZERO)
             .thread_stack_size(STACK_BYTES)
+            .on_thread_start(fork::become_busy)
+            .on_thread_stop(fork::end_thread)
             .on_thread_park(fork::become_idle)
             .on_thread_unpark(fork::become_busy)
             .build()?;
@@ -134,7 +148,9 @@ impl RunningThread {
         let (end_sender, end) = mpsc::channel();
         let own_settings = settings.clone();
         let mut work = Some(move || {
-            serve(runtime, &own_settings, inbox);
+            let _busy = fork::Busy::begin();
+            serve(runtime, &own_settings, inbox, shortcut);
+            fork::end_thread();
             drop(end_sender);
         });
         let mut spawned = None;
@@ -147,17 +163,30 @@ impl RunningThread {
     }
 }
 
-fn serve(runtime: Runtime, settings: &Settings, mut inbox: UnboundedReceiver<Job>) {
-    let _busy = fork::Busy::begin();
+fn serve(
+    runtime: Runtime,
+    settings: &Settings,
+    mut inbox: UnboundedReceiver<Job>,
+    shortcut: Arc<Shortcut>,
+) {
     guest::enter(settings.guest.clone());
     show_warnings_with(log::write);
     let pool = Arc::new(NodePool::new(settings.endpoint_urls.clone()));
     runtime.block_on(async move {
+        let mut last_arrival: Option<Instant> = None;
         while let Some(Job { request, deadline, reply }) = inbox.recv().await {
+            let previous_arrival = last_arrival.replace(Instant::now());
+            let is_frequent = previous_arrival.is_some_and(|time| time.elapsed() < SHORT_INTERVAL);
             let pool = pool.clone();
+            let shortcut = shortcut.clone();
             spawn_for_request(async move {
+                let signature = call_sign(&pool, &request, deadline).await;
+                let has_succeeded = signature.is_ok();
                 // The caller may have given up.
-                let _ = reply.send(call_sign(&pool, &request, deadline).await);
+                let _ = reply.send(signature);
+                if has_succeeded && is_frequent {
+                    Box::pin(shortcut.add_connection(&pool)).await;
+                }
             });
         }
     });

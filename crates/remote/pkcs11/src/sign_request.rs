@@ -25,6 +25,10 @@ impl PrivateKey {
         let key_type = KeyType::of(key.public_key().spec())?;
         Some(Self { key, key_type, is_confirmed: AtomicBool::new(false) })
     }
+
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
 }
 
 /// What Sign gets, besides the key.
@@ -66,7 +70,7 @@ impl SignRequest {
     /// is enough for that, because Sign always uses the same key material for an ARN.
     fn confirm_key(&self, signature: &[u8]) -> Result<()> {
         let PrivateKey { key, is_confirmed, .. } = &*self.private_key;
-        if !is_confirmed.load(Ordering::Relaxed) {
+        if !self.private_key.is_confirmed() {
             let Message { algorithm, message_type, bytes } = &self.message;
             require!(
                 key.public_key().verify(*algorithm, *message_type, bytes, signature).is_ok(),
