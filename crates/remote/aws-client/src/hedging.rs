@@ -113,7 +113,8 @@ impl<Node: Display> Failover<Node> {
     }
 }
 
-/// Tokio's timer fires only at its next tick, which would delay every call by a millisecond.
+/// Returns at once if the time has passed. Tokio's timer would still wait for its next tick, and so delay
+/// every call by a millisecond.
 async fn wait_until(time: Instant) {
     if time > Instant::now() {
         sleep_until(time).await;

@@ -53,21 +53,22 @@ pub struct NodePool {
 }
 
 /// The credentials for all nodes.
-#[derive(Clone)]
 struct Identity {
     client: Client,
     read_at: Instant,
+    /// Whether the next call reads all settings again.
+    is_distrusted: AtomicBool,
+    /// After a denial, other credentials may have been put in place. They are read with the other
+    /// settings, and not at once, so that denied calls cannot run a `credential_process` each.
+    was_denied: AtomicBool,
 }
 
 struct Connections {
-    identity: Identity,
+    identity: Arc<Identity>,
     nodes: Failover<Node>,
     node_count: usize,
     opened_at: Instant,
-    /// Whether the next call reads the settings again, whatever their age.
-    is_stale: AtomicBool,
-    /// Whether the credentials are read again together with the other settings.
-    are_credentials_doubted: AtomicBool,
+    had_outage: AtomicBool,
 }
 
 struct Node {
@@ -89,11 +90,10 @@ impl NodePool {
         input: &Value,
         deadline: Instant,
     ) -> Result<Value> {
-        let call = Call { region, operation, input, deadline };
-        let start = Instant::now();
+        let call = Call { region, operation, input, began_at: Instant::now(), deadline };
         let connections = self.connect(deadline).await?;
         match connections.call(&call).await {
-            Err(error) if is_distrust(&error) && connections.identity.read_at < start => {
+            Err(error) if is_distrust(&error) && connections.are_older_than(&call) => {
                 self.connect(deadline).await?.call(&call).await
             }
             result => result,
@@ -137,11 +137,12 @@ struct Call<'a> {
     region: Option<&'a str>,
     operation: &'a str,
     input: &'a Value,
+    began_at: Instant,
     deadline: Instant,
 }
 
 impl Connections {
-    async fn new(given_urls: &[String], kept_identity: Option<Identity>) -> Result<Self> {
+    async fn new(given_urls: &[String], kept_identity: Option<Arc<Identity>>) -> Result<Self> {
         let endpoint = endpoints::of_kms(given_urls.first().map(String::as_str)).await?;
         let mut urls = match endpoint.origin {
             Origin::Profile => machines::endpoints()?,
@@ -152,10 +153,12 @@ impl Connections {
         }
         let identity = match kept_identity {
             Some(identity) => identity,
-            None => Identity {
+            None => Arc::new(Identity {
                 client: Client::from_environment_among(&endpoint, &urls).await?,
                 read_at: Instant::now(),
-            },
+                is_distrusted: false.into(),
+                was_denied: false.into(),
+            }),
         };
         let nodes: Vec<_> =
             urls.into_iter().map(|url| Node::new(&identity.client, &url)).collect::<Result<_>>()?;
@@ -164,32 +167,39 @@ impl Connections {
             node_count: nodes.len(),
             nodes: Failover::new(nodes),
             opened_at: Instant::now(),
-            is_stale: false.into(),
-            are_credentials_doubted: false.into(),
+            had_outage: false.into(),
         })
     }
 
     fn is_current(&self) -> bool {
-        !self.is_stale.load(Ordering::Relaxed) && self.opened_at.elapsed() < MAX_AGE
+        self.opened_at.elapsed() < MAX_AGE
+            && !self.had_outage.load(Ordering::Relaxed)
+            && !self.identity.is_distrusted.load(Ordering::Relaxed)
     }
 
-    fn identity_to_keep(&self) -> Option<Identity> {
-        (!self.are_credentials_doubted.load(Ordering::Relaxed)).then(|| self.identity.clone())
+    fn are_older_than(&self, call: &Call<'_>) -> bool {
+        self.identity.read_at < call.began_at
     }
 
-    /// After a denial, other credentials may have been put in place. But reading them at once would let
-    /// each denied call run a `credential_process`.
+    fn identity_to_keep(&self) -> Option<Arc<Identity>> {
+        let has_failed = self.identity.is_distrusted.load(Ordering::Relaxed)
+            || self.identity.was_denied.load(Ordering::Relaxed);
+        (!has_failed).then(|| self.identity.clone())
+    }
+
     fn note_failure(&self, error: &Error) {
-        if is_distrust(error) || error_code(error) == Some("AccessDeniedException") {
-            self.are_credentials_doubted.store(true, Ordering::Relaxed);
-        }
-        if is_distrust(error) || is_unavailable(error) {
-            self.is_stale.store(true, Ordering::Relaxed);
+        if is_distrust(error) {
+            self.identity.is_distrusted.store(true, Ordering::Relaxed);
+        } else if is_unavailable(error) {
+            self.had_outage.store(true, Ordering::Relaxed);
+        } else if error_code(error) == Some("AccessDeniedException") {
+            self.identity.was_denied.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Distrust may come from one node's clock or certificate, so the other nodes get their turn. It ends
-    /// the call if all nodes show it, or if half of them do and one of those is asked again.
+    /// Distrust may come from one node's clock or certificate, so every other node gets its turn first.
+    /// If none has answered by then, the call ends, so that the settings are read again. Once they are
+    /// new, only the distrust of a majority ends it.
     async fn call(&self, call: &Call<'_>) -> Result<Value> {
         let distrusting_nodes = Mutex::new(HashSet::new());
         let is_final = |url: &Uri, error: &Error| {
@@ -199,7 +209,8 @@ impl Connections {
             let mut distrusting_nodes = distrusting_nodes.lock();
             let is_repeated = !distrusting_nodes.insert(url.clone());
             let count = distrusting_nodes.len();
-            count == self.node_count || (is_repeated && 2 * count >= self.node_count)
+            let is_majority = 2 * count > self.node_count;
+            count == self.node_count || (is_repeated && (is_majority || self.are_older_than(call)))
         };
         let attempt = |node| async move {
             match Node::call(node, call).await {

@@ -7,7 +7,8 @@
 //!   uses nor drops what it has inherited: dropping would end the parent's connections.
 //! - Libraries have global locks too, such as those of `getaddrinfo` and of AWS-LC's random generator. So
 //!   a thread that runs their code is [`Busy`], and `fork` waits until no thread is. A thread that waits
-//!   for the cluster is not busy, so `fork` rarely waits longer than a millisecond.
+//!   for the cluster is not busy, so `fork` rarely waits longer than a millisecond. Neither is one
+//!   that only hashes, or uses an open connection, because that takes no global lock.
 
 use std::cell::Cell;
 use std::fs;
@@ -86,6 +87,12 @@ pub fn become_idle() {
     if IS_BUSY.replace(false) {
         BUSY_THREADS.fetch_sub(1, SeqCst);
     }
+}
+
+/// A busy thread calls this where it holds no lock.
+pub fn let_forks_pass() {
+    become_idle();
+    become_busy();
 }
 
 /// The last call of a thread of the module. The libraries' destructors run after it and take locks too,

@@ -1,7 +1,7 @@
 //! The one thread that reads the credentials and calls the cluster. The first signature starts it.
 //!
-//! The host's threads only hand their requests over. So their waits have a limit whatever happens
-//! here, their stacks may be small, and a broken connection sends them no SIGPIPE.
+//! The host's threads read no settings and open no connections. So their waits have a limit whatever
+//! happens here, and their stacks may be small.
 
 use std::io;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
@@ -116,7 +116,7 @@ impl NetworkThread {
         Ok(())
     }
 
-    /// Cancels all calls, closes the connections, and ends the thread for good.
+    /// Cancels the thread's calls, closes the connections, and ends the thread for good.
     pub fn stop(&self) {
         self.shortcut.pause();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -175,6 +175,8 @@ fn serve(
     runtime.block_on(async move {
         let mut last_arrival: Option<Instant> = None;
         while let Some(Job { request, deadline, reply }) = inbox.recv().await {
+            // A thread that always has work would never park.
+            fork::let_forks_pass();
             let previous_arrival = last_arrival.replace(Instant::now());
             let is_frequent = previous_arrival.is_some_and(|time| time.elapsed() < SHORT_INTERVAL);
             let pool = pool.clone();

@@ -1,8 +1,8 @@
 //! Lets the threads of a host that signs all the time call a node themselves.
 //!
-//! Handing a request to the module's thread and back costs as much as the call. So that thread opens
-//! connections here for the host's threads. After any failure, the request takes the usual way, which
-//! finds the cause or another node.
+//! Handing a request to the module's thread and back costs as much as the call. So the module's
+//! thread opens connections, and the host's threads borrow them. After any failure, the request goes to
+//! the module's thread, which finds the cause or another node.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -45,7 +45,7 @@ impl Shortcut {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `None` if the request must take the usual way.
+    /// Returns `None` if the request must go to the module's thread.
     pub fn sign(&self, request: &SignRequest) -> Option<Vec<u8>> {
         // The first signature of a key is verified, for which the host's stack may be too small.
         if !request.private_key.is_confirmed() {

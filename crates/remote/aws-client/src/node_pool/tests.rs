@@ -34,11 +34,15 @@ impl Profile {
     }
 }
 
+fn url_of(listener: &TcpListener) -> String {
+    format!("http://{}", listener.local_addr().unwrap())
+}
+
 /// Starts a server that answers with its name and the caller's access key. If either is named like an
 /// exception, the answer is that error.
 async fn start_server(name: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+    let url = url_of(&listener);
     keystead_background::spawn_for_request(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut request = Vec::new();
@@ -89,7 +93,7 @@ async fn an_outage_does_not_discard_the_credentials() {
     let profile = Profile::enter();
     let pool = NodePool::new(Vec::new());
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    profile.write(&format!("http://{}", silent.local_addr().unwrap()), "alice");
+    profile.write(&url_of(&silent), "alice");
     assert!(is_unavailable(&call_within(&pool, Duration::from_millis(100)).await.unwrap_err()));
     profile.write(&start_server("second").await, "bob");
     assert_eq!(call(&pool).await.unwrap(), "alice at second");
@@ -123,11 +127,24 @@ async fn one_node_with_a_wrong_clock_does_not_discard_the_credentials() {
 }
 
 #[tokio::test]
-async fn a_silent_node_does_not_hide_that_the_other_rejects_the_credentials() {
+async fn a_silent_node_does_not_hide_that_the_others_reject_the_credentials() {
     let profile = Profile::enter();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let urls = vec![format!("http://{}", silent.local_addr().unwrap()), start_server("node").await];
+    let urls = vec![url_of(&silent), start_server("second").await, start_server("third").await];
     profile.write(&urls[1], "ExpiredTokenException");
     let error = call(&NodePool::new(urls)).await.unwrap_err();
     assert_eq!(error_code(&error), Some("ExpiredTokenException"));
+}
+
+#[tokio::test]
+async fn a_session_is_renewed_although_only_one_of_three_nodes_is_reached() {
+    let profile = Profile::enter();
+    let second = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let third = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = start_server("first").await;
+    profile.write(&url, "ExpiredTokenException");
+    let pool = NodePool::new(vec![url.clone(), url_of(&second), url_of(&third)]);
+    call_within(&pool, Duration::from_millis(100)).await.unwrap_err();
+    profile.write(&url, "bob");
+    assert_eq!(call(&pool).await.unwrap(), "bob at first");
 }
