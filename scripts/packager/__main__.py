@@ -53,7 +53,7 @@ def chosen(given: argparse.Namespace, files: list[Path], plural: str) -> Binarie
         binaries = {architectures.of_binary(file): file for file in files}
         if len(binaries) < len(files):
             raise Failure(f"two {plural} have the same architecture")
-        return {it: binaries[it] for it in architectures.ALL if it in binaries}
+        return {known: binaries[known] for known in architectures.ALL if known in binaries}
     name = given.architecture or architectures.native().name
     return {it: None for it in architectures.ALL if name in (it.name, "all")}
 
@@ -81,7 +81,7 @@ def check(given: argparse.Namespace) -> None:
         versions.checked(given.version)
     if given.fips and given.module:
         raise Failure("the PKCS#11 module has no FIPS build: leave out --module or --fips")
-    if given.fips and not all(it.is_native for it in chosen_programs(given)):
+    if given.fips and not all(architecture.is_native for architecture in chosen_programs(given)):
         raise Failure("the FIPS build is made only for this machine's architecture")
     for architecture, program in chosen_programs(given).items():
         if not architecture.is_native:

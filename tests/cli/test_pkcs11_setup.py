@@ -12,6 +12,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding, load_der_public_key
+from protocols.pkcs11.guest import variables_of
 from support.certificates import DAY, Authority
 from support.commands import Shell
 from support.expect import ABSENT_ID
@@ -80,11 +81,6 @@ def first_key(kms):
 @pytest.fixture(scope="module")
 def second_key(kms):
     return SigningKey(kms, "ECC_NIST_EDWARDS25519")
-
-
-def variables_of(user):
-    key_id, secret = user.access_key
-    return {"AWS_ACCESS_KEY_ID": key_id, "AWS_SECRET_ACCESS_KEY": secret}
 
 
 class TestOutput:

@@ -1,7 +1,8 @@
 //! The settings of a client that is a guest in another program's process, as the PKCS#11 module is.
 //!
-//! A command has one set of options, and its own variables. A guest may be set up anew at any time, and
-//! its host may change the variables while it reads them. So a guest's settings belong to its thread.
+//! A command has one set of options, and its own variables. But a host may initialize its guest again
+//! at any time, and may change the variables while the guest reads them. So each thread stores the settings
+//! of its guest.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -46,6 +46,10 @@ impl<Node: Display> Failover<Node> {
         Self { hedge_delay, ..self }
     }
 
+    pub(crate) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// Returns the node that the next call tries first.
     pub(crate) fn preferred(&self) -> &Node {
         &self.nodes[self.preferred_index.load(Ordering::Relaxed)]

@@ -31,7 +31,7 @@ use crate::transport::{
     has_rejected_credentials, is_https, tls_config,
 };
 
-/// For so long, a machine or a CA that the user has removed can stay in use.
+/// The longest time for which the pool still uses a machine or a CA that the user has removed.
 const MAX_AGE: Duration = Duration::from_secs(60);
 /// The pause before the cluster is asked for a role again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -66,7 +66,6 @@ struct Identity {
 struct Connections {
     identity: Arc<Identity>,
     nodes: Failover<Node>,
-    node_count: usize,
     opened_at: Instant,
     had_outage: AtomicBool,
 }
@@ -164,7 +163,6 @@ impl Connections {
             urls.into_iter().map(|url| Node::new(&identity.client, &url)).collect::<Result<_>>()?;
         Ok(Self {
             identity,
-            node_count: nodes.len(),
             nodes: Failover::new(nodes),
             opened_at: Instant::now(),
             had_outage: false.into(),
@@ -201,6 +199,7 @@ impl Connections {
     /// If none has answered by then, the call ends, so that the settings are read again. Once they are
     /// new, only the distrust of a majority ends it.
     async fn call(&self, call: &Call<'_>) -> Result<Value> {
+        let node_count = self.nodes.node_count();
         let distrusting_nodes = Mutex::new(HashSet::new());
         let is_final = |url: &Uri, error: &Error| {
             if !is_distrust(error) {
@@ -209,8 +208,8 @@ impl Connections {
             let mut distrusting_nodes = distrusting_nodes.lock();
             let is_repeated = !distrusting_nodes.insert(url.clone());
             let count = distrusting_nodes.len();
-            let is_majority = 2 * count > self.node_count;
-            count == self.node_count || (is_repeated && (is_majority || self.are_older_than(call)))
+            let is_majority = 2 * count > node_count;
+            count == node_count || (is_repeated && (is_majority || self.are_older_than(call)))
         };
         let attempt = |node| async move {
             match Node::call(node, call).await {

@@ -39,8 +39,9 @@ pub struct Library {
     slot: Option<Slot>,
 }
 
-/// The child of a `fork` keeps its parent's slot for good, because it may have lost the variables or the
-/// right to read the file. The workers of nginx have, and they call `C_Finalize` and `C_Initialize`.
+/// The child of a `fork` keeps its parent's slot even after `C_Finalize`, because it may have lost the
+/// variables or the right to read the file. For example, the workers of nginx clear their variables, and
+/// then call `C_Finalize` and `C_Initialize`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// This process has read the module's file.
@@ -55,7 +56,6 @@ pub struct Slot {
     pub token: Arc<Token>,
     pub sessions: Sessions,
     pub network_thread: NetworkThread,
-    network_settings: Arc<network_thread::Settings>,
 }
 
 impl Library {
@@ -84,9 +84,10 @@ impl Library {
 
     /// Returns a library of this process with the same token, which has no thread yet.
     fn successor(&self, phase: Phase, next_sessions: fn(&Sessions) -> Sessions) -> Self {
-        let slot = self.slot.as_ref().map(|slot| {
-            let sessions = next_sessions(&slot.sessions);
-            Slot::new(slot.token.clone(), slot.network_settings.clone(), sessions)
+        let slot = self.slot.as_ref().map(|slot| Slot {
+            token: slot.token.clone(),
+            sessions: next_sessions(&slot.sessions),
+            network_thread: NetworkThread::new(slot.network_thread.settings.clone()),
         });
         Self { process: Process::current(), phase, slot }
     }
@@ -200,16 +201,8 @@ impl Slot {
         let guest = Guest { variables, profile, region, run_process: host.run_credential_process };
         let with_signals_blocked = host.with_signals_blocked;
         let settings = network_thread::Settings { guest, endpoint_urls, with_signals_blocked };
-        Ok(Some(Self::new(Arc::new(token), Arc::new(settings), Sessions::default())))
-    }
-
-    fn new(
-        token: Arc<Token>,
-        network_settings: Arc<network_thread::Settings>,
-        sessions: Sessions,
-    ) -> Self {
-        let network_thread = NetworkThread::new(network_settings.clone());
-        Self { token, sessions, network_settings, network_thread }
+        let network_thread = NetworkThread::new(Arc::new(settings));
+        Ok(Some(Self { token: Arc::new(token), sessions: Sessions::default(), network_thread }))
     }
 }
 

@@ -27,12 +27,12 @@ enum Destination {
 }
 
 impl Destination {
-    /// Each line opens the destination anew, because the host may close descriptors that it does not
-    /// know. This also avoids the lock of Rust's standard error, which a child could inherit.
+    /// The log opens its destination for each line, because the host may close descriptors that it does
+    /// not know. This also avoids the lock of Rust's standard error, which a child could inherit.
     fn open(&self) -> io::Result<File> {
         match self {
             Self::StandardError => Ok(io::stderr().as_fd().try_clone_to_owned()?.into()),
-            // Without O_NONBLOCK, a named pipe that nobody reads would stop the host.
+            // Without O_NONBLOCK, opening a named pipe that has no reader would block the host.
             Self::File(path) => {
                 let mut options = File::options();
                 options.append(true).create(true).mode(0o600).custom_flags(libc::O_NONBLOCK);

@@ -41,7 +41,7 @@ pub struct Settings {
 }
 
 pub struct NetworkThread {
-    settings: Arc<Settings>,
+    pub settings: Arc<Settings>,
     state: Mutex<State>,
     shortcut: Arc<Shortcut>,
 }
@@ -116,7 +116,7 @@ impl NetworkThread {
         Ok(())
     }
 
-    /// Cancels the thread's calls, closes the connections, and ends the thread for good.
+    /// Cancels the thread's calls, closes the connections, and ends the thread. No later call restarts it.
     pub fn stop(&self) {
         self.shortcut.pause();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);

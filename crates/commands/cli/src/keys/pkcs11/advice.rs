@@ -1,6 +1,7 @@
 //! Says what a program still needs to sign, because the command can check only its own process.
 
-use std::path::Path;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use keystead_aws_client::profile_folder;
 use keystead_pkcs11_file::{Key, ModuleFile, location};
@@ -37,22 +38,26 @@ pub(super) fn print(path: &Path, file: &ModuleFile) {
             found.display()
         )]);
     }
-    let is_relative = |name: &&str| {
-        let value = std::env::var_os(name).filter(|value| !value.is_empty());
-        value.is_some_and(|value| {
-            Path::new(&value).is_relative() && !Path::new(&value).starts_with("~")
-        })
-    };
-    let relative = VARIABLES_WITH_PATHS.into_iter().filter(is_relative);
-    warn(relative.map(|name| format!("{name} is a relative path, and daemons such as ssh-agent change their working directory")));
+    for name in VARIABLES_WITH_PATHS {
+        let path = value_of(name).map(PathBuf::from);
+        if path.is_some_and(|path| path.is_relative() && !path.starts_with("~")) {
+            warn([format!(
+                "{name} is a relative path, and daemons such as ssh-agent change their working directory"
+            )]);
+        }
+    }
     warn_of_rare_specs(&file.keys);
+}
+
+fn value_of(variable: &str) -> Option<OsString> {
+    std::env::var_os(variable).filter(|value| !value.is_empty())
 }
 
 fn needs_of_program(file: &ModuleFile) -> String {
     let Some(profile) = &file.profile else {
         return "the same variables and credentials as this command".into();
     };
-    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let is_set = |name: &&str| value_of(name).is_some();
     let variables = Vec::from_iter(VARIABLES_BESIDE_PROFILE.into_iter().filter(is_set));
     if variables.is_empty() || profile_folder::is_folder(profile) {
         return format!("to read the profile {profile}");

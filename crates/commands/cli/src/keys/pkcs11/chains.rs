@@ -44,7 +44,8 @@ fn read_certificates(path: &Path) -> Result<Vec<Vec<u8>>> {
     Ok(found)
 }
 
-/// This compares only names. Whoever verifies a signature also verifies the chain.
+/// This function matches issuers to subjects by name, and does not verify the certificates' signatures.
+/// Unlike the chain of a node, this one may branch at a cross-signed issuer.
 fn put_in_order(ders: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
     let mut remaining = Vec::new();
     for (position, der) in ders.iter().enumerate() {
