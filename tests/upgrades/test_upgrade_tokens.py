@@ -38,7 +38,7 @@ def run_rust_client(cluster, token, folder):
     (folder / "keystead").chmod(0o755)
     nodes = ",".join(node.endpoint for node in cluster.nodes)
     environment = cluster.nodes[0].shell(PATH=str(folder), KEYSTEAD_NODES=nodes)
-    return subprocess.check_output([example("grpc")], env=environment, text=True)
+    return subprocess.check_output([example("token_command")], env=environment, text=True)
 
 
 def test_tokens_get_their_proof_when_all_members_know_it(tmp_path):

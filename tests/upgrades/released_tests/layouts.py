@@ -19,6 +19,9 @@ RUNS_OF_RUST_EXAMPLE = [
     "grpc/test_examples.py::test_the_example_in_rust",
     "grpc/test_examples.py::test_the_example_in_rust_with_the_token_of_a_pod",
 ]
+UPGRADE_WITH_RUST_EXAMPLE = (
+    "test_upgrade_tokens.py::test_tokens_get_their_proof_when_all_members_know_it"
+)
 ALL_METRICS = (
     "monitoring/test_prometheus.py::test_names_are_as_prometheus_recommends_and_the_old_ones_stay"
 )
@@ -76,7 +79,10 @@ class OneProject(Layout):
                 "cli/test_examples.py::test_on_a_development_node",
                 "cli/test_examples.py::test_on_a_server",
             ],
-            RUST_EXAMPLE: [f"protocols/{test}" for test in RUNS_OF_RUST_EXAMPLE],
+            RUST_EXAMPLE: [
+                *(f"protocols/{test}" for test in RUNS_OF_RUST_EXAMPLE),
+                f"upgrades/{UPGRADE_WITH_RUST_EXAMPLE}",
+            ],
             "they run the tests of an earlier release": ["upgrades/test_released_tests.py"],
         }
 
@@ -132,7 +138,7 @@ class ProjectPerFolder(Layout):
                 *(f"cluster/{test}" for test in AUDITED_UPGRADES + DUAL_CONTROL_UPGRADES),
             ],
             REFERENCE: ["conformance/test_reference.py", ALL_METRICS],
-            RUST_EXAMPLE: RUNS_OF_RUST_EXAMPLE,
+            RUST_EXAMPLE: [*RUNS_OF_RUST_EXAMPLE, f"cluster/{UPGRADE_WITH_RUST_EXAMPLE}"],
             "after the other tests of its file, it also fails with the program 0.5.0": [
                 "conformance/test_audit_commands.py::TestFiles::test_several_files_are_merged"
             ],
