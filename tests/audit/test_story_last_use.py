@@ -15,6 +15,9 @@ DAY = datetime.timedelta(days=1)
 INTERVAL_SECONDS = 1
 # So long it takes to delete a key whose time has come.
 DELETION_SECONDS = 20
+# The audit trail also writes to the log: at most so often, and so many entries each time.
+AUDIT_ROUND_SECONDS = 9
+AUDIT_ROUND_ENTRIES = 4
 TOLD = {"keys": {"use_interval": f"{INTERVAL_SECONDS}s"}}
 CURVE = {"KeySpec": "ECC_NIST_P256"}
 SIGNING = {"SigningAlgorithm": "ECDSA_SHA_256"}
@@ -210,8 +213,11 @@ class TestWhatIsKept:
                 kms.encrypt(KeyId=key, Plaintext=b"x")
                 calls += 1
             entries = applied(server) - before
-            intervals = (time.monotonic() - began) / INTERVAL_SECONDS
-            assert 2 <= entries <= intervals + 1, f"{entries} entries for {calls} uses"
+            seconds = time.monotonic() - began
+            usage_reports = seconds // INTERVAL_SECONDS + 1
+            audit_rounds = seconds // AUDIT_ROUND_SECONDS + 1
+            most = usage_reports + audit_rounds * AUDIT_ROUND_ENTRIES
+            assert 2 <= entries <= most, f"{entries} entries for {calls} uses"
 
 
 def applied(server):
