@@ -1,0 +1,34 @@
+"""Reads the generated pages of commands and settings, which the tests keep like the program."""
+
+import re
+from pathlib import Path
+
+OPTION_ROW = re.compile(r"^\| `(?:-\w, )?(--[\w-]+)[^`]*` \|(.*)\|$", re.M)
+OPTION_DEFAULT = re.compile(r"\[default: ([^]]*)\]|default: (.*?)(?: \[|\s*$)")
+
+
+def settings(root: Path) -> dict[str, str]:
+    """The default of each setting. A setting in a list of tables is named `table.name`."""
+    defaults = {}
+    for line in (root / "docs/reference/settings.md").read_text().splitlines():
+        if line.startswith("| `"):
+            cells = [cell.strip() for cell in line.split("|")[1:-1]]
+            name = ".".join(re.findall(r"[\w.]+", cells[0]))
+            defaults[name] = cells[-3].strip("`")
+    return defaults
+
+
+def option_default(description: str) -> str:
+    found = OPTION_DEFAULT.search(description)
+    return found[1] or found[2] if found else ""
+
+
+def commands(root: Path) -> dict[str, dict[str, str]]:
+    """The options of each command, with their defaults."""
+    page = (root / "docs/reference/commands.md").read_text()
+    options = {}
+    for section in page.split("\n## ")[1:]:
+        command = section.partition("\n")[0]
+        rows = OPTION_ROW.findall(section)
+        options[command] = {name: option_default(description) for name, description in rows}
+    return options
