@@ -7,10 +7,11 @@ from manual.conftest import certificate
 from manual.machine import eventually
 
 
-@pytest.mark.runs("docs/operate/upgrade.md", "Upgrade", "From 0.1.0")
+@pytest.mark.runs("docs/operate/upgrade.md", "Upgrade")
+@pytest.mark.runs("docs/reference/earlier-upgrades.md", "From 0.1.0")
 def test_upgrade(cluster, text):
     [restart] = text("docs/operate/upgrade.md", "Upgrade")
-    [policies] = text("docs/operate/upgrade.md", "From 0.1.0")
+    [policies] = text("docs/reference/earlier-upgrades.md", "From 0.1.0")
     cluster[0].run(restart)
     cluster[0].run("keystead backup create state.backup")
     cluster[0].run(policies)

@@ -16,7 +16,7 @@ KUBERNETES_PAGES = (
     "docs/recover/helm-runbooks.md",
     "deploy/kubernetes/README.md",
 )
-KUBERNETES_SECTIONS = (("docs/operate/upgrade.md", "From 0.3.0 or earlier"),)
+KUBERNETES_SECTIONS = (("docs/reference/earlier-upgrades.md", "From 0.3.0 or earlier"),)
 PART = re.compile(r"^(#+) ([^\n]+)$|^ *```(\w+)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 SHELL = ("sh", "bash", "console")
 NOT_RUN = ROOT / "tests/manual/not-run.md"

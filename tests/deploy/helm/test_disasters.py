@@ -131,7 +131,7 @@ def test_generated_secrets_survive_force_and_pruning(here):
     assert_survives_a_restart(here, blob)
 
 
-@pytest.mark.runs("docs/operate/upgrade.md", "From 0.3.0 or earlier")
+@pytest.mark.runs("docs/reference/earlier-upgrades.md", "From 0.3.0 or earlier")
 @pytest.mark.parametrize("tool", ["helm", "kubectl"])
 def test_a_released_trial_keeps_its_secrets(here, tool):
     chart, tag = here.unpack_chart(THIRD), f"--set image.tag={THIRD.version}"
@@ -145,7 +145,7 @@ def test_a_released_trial_keeps_its_secrets(here, tool):
     if tool == "helm":
         here.sh(f"helm upgrade keystead {CHART} --reuse-values")
     else:
-        here.follow("docs/operate/upgrade.md", "From 0.3.0 or earlier")
+        here.follow("docs/reference/earlier-upgrades.md", "From 0.3.0 or earlier")
         apply(here, tag, PRUNE)
         await_jobs(here)
     assert secrets(here) == generated
