@@ -57,7 +57,7 @@ def call(server, token, proof=None, method="kms.v1.KeyManagementService/ListKeys
 
 
 def proof_of(secret):
-    """As docs/use/grpc.md#session-tokens says."""
+    """As docs/guarantees/cryptography.md#bearer-tokens says."""
     return hmac.new(secret.encode(), b"keystead bearer token", "sha256").hexdigest()
 
 
