@@ -1,5 +1,6 @@
 """Machines, and the commands that a test runs on them."""
 
+import re
 import subprocess
 
 import pytest
@@ -100,13 +101,21 @@ def machines_of_file():
     yield from stopping_new_machines()
 
 
+def configuration_without_buckets():
+    """The manual's complete configuration, less what needs S3 or would repair a test's damage."""
+    [example] = blocks("docs/start/by-hand.md", ["toml"])["Write the files"]
+    left_out = r"^(\[backup\]\n(.+\n)+|(heal|drop_for_space|deliver_\w+|s3_\w+) = .*\n)"
+    example = re.sub(left_out, "", example, flags=re.MULTILINE)
+    return example.replace("[audit]\n", '[audit]\npath = "/var/log/keystead/audit.json"\n')
+
+
 @pytest.fixture(scope="session")
 def configured(machines):
-    """Machines with the complete example of the manual as their configuration."""
+    """Machines with the manual's configuration, which have no backups and no buckets."""
 
     def make(*names):
         new = machines(*names)
-        [example] = blocks("docs/operate/configuration.md", ["toml"])["A complete example"]
+        example = configuration_without_buckets()
         new[0].run(f"mkdir /etc/keystead && cd /etc/keystead\n{certificate(SERVERS)}")
         for machine in new:
             own = example.replace('name = "kms-0"', f'name = "{machine.name}"').replace(

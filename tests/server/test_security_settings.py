@@ -10,7 +10,6 @@ from support.security import report
 SETTINGS = ["require_token_proof", "require_publish_permission"]
 # Each has the configuration of a new installation.
 SHIPPED = [
-    "docs/operate/configuration.md",
     "docs/start/by-hand.md",
     "deploy/compose/keystead.toml",
     "deploy/kubernetes/keystead.toml",
