@@ -28,7 +28,7 @@ EVERYDAY = (
     "Remove a user or an application",
 )
 STEPS = (
-    "1. End the credential",
+    "1. Revoke the credential",
     "2. See what it did",
     "3. Undo the intruder's changes",
     "4. Give the application a new credential",
