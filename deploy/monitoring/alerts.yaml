@@ -502,7 +502,7 @@ groups:
         annotations:
           summary: "{{ $labels.place }} has another history of the cluster of {{ $labels.instance }}."
           runbook: >-
-            A clone, a restored copy, a former site or a successor may serve, with other keys and rights; `keystead backup status`
+            A clone, a restored copy, a former site or a new cluster may serve, with other keys and rights; `keystead backup status`
             says which. Keep every data directory, and run `keystead recover` on a node of the cluster that shall go on.
             See docs/recover/lost-data.md#if-there-are-two-clusters.
 

@@ -262,7 +262,7 @@ def test_tags_do_not_make_the_key_of_another_a_copy(move):
     bob, key = claim(move, "pay", "keystead:migration-unfinished", Origin="EXTERNAL")
     printed = move.run("--yes", status=1)
     assert row(printed, "pay").startswith("refused") and bob in printed
-    assert "whoever supplies its key material" in printed
+    assert "anyone who supplies its key material" in printed
     assert "alias/pay" not in str(move.new.list_aliases())
     assert row(move.run("--yes", f"--use-existing={key}"), "pay").startswith("finish")
 
@@ -273,7 +273,7 @@ def test_the_key_of_another_does_not_pass_for_a_finished_copy(move):
     bob, key = claim(move, "pay")
     printed = move.run("--yes", status=1)
     assert row(printed, "pay").startswith("refused") and bob in printed
-    assert "somebody else's" in printed and "whoever supplies" not in printed
+    assert "somebody else's" in printed and "anyone who supplies" not in printed
     assert "alias/pay" not in str(move.new.list_aliases())
     printed = move.run("--yes", f"--use-existing={key}")
     assert row(printed, "pay").startswith("keep") and "somebody else's" not in printed

@@ -138,7 +138,7 @@ def test_an_application_gets_one_secret_until_that_is_revoked(tab, node):
     tab.check()
     tab.fill("Name", name)
     tab.press("Continue")
-    assert "revoking you ends it too, unless it is spared" in tab.text
+    assert "revoking you revokes it too, unless it is spared" in tab.text
     tab.press("Confirm")
     for summary in tab.page.locator("summary").all():
         summary.click()

@@ -36,7 +36,7 @@ def test_the_cluster_and_the_verification(open_console, cluster, admin, node):
     assert all("Answers" in tab.row(one.name).inner_text() for one in cluster.nodes)
     for words in (
         "GB free",
-        "ends in",
+        "expires in",
         "opens by itself",
         "Last test restore",
         "Errors per second",

@@ -149,7 +149,7 @@ def test_each_descendant_needs_the_permission_of_its_kind(member):
 
     assert enrolled in member.done(*command, "--yes")
     assert not works(member, far_key)
-    assert "already ended" in member.done(*command, "--yes")
+    assert "already revoked" in member.done(*command, "--yes")
 
 
 def test_the_commands_of_a_trace_pass_over_deleted_keys(member):

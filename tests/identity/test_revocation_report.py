@@ -228,7 +228,7 @@ def test_the_report_says_that_the_lasting_token_of_a_spared_key_stays(site):
     report = site.revoke("--user", user.name, "--spare", user.access_key[0])
     vault = Vault(site.node.endpoint, token, site.node.authority)
     assert vault.status("/auth/token/lookup-self") == 200
-    assert any("lasting token" in note for note in report["Notes"])
+    assert any("non-expiring token" in note for note in report["Notes"])
 
 
 def test_an_unknown_fingerprint_is_not_reported_as_ended(site):

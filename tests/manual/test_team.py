@@ -164,7 +164,7 @@ def test_login_renews_its_session_until_the_logout(team, browser, colleague):
     assert colleague.run(logout) == "Profile work is signed out.\n"
     colleague.write(RECORD, copy, 0o600)
     forget_sessions(colleague)
-    assert "has ended this sign-in" in colleague.run(f"! {renew} 2>&1")
+    assert "revoked at the identity provider" in colleague.run(f"! {renew} 2>&1")
 
 
 @pytest.mark.parametrize(("person", "status"), [("dev", 0), ("eve", 3)])
@@ -195,14 +195,14 @@ def test_a_revoked_person_is_out_and_cannot_renew(team, browser, colleague, text
     revoke, readmit = (block.replace("dora@shop.example", "dev") for block in steps)
     assert subject in team.site.on_laptop(revoke)
     dev.click("Command line")
-    assert "Your session has ended" in dev.text
+    assert "Your session has expired or was revoked" in dev.text
     dev.look("session-ended")
     dev.click("Sign in")
     assert "Your access was revoked" in dev.text
     forget_sessions(colleague)
     assert "Your access was revoked" in colleague.run(f"! {WHO_AM_I} 2>&1")
     team.site.on_laptop(readmit)
-    assert "this sign-in has ended" in colleague.run(f"! {WHO_AM_I} 2>&1")
+    assert "this sign-in has expired or was revoked" in colleague.run(f"! {WHO_AM_I} 2>&1")
     dev.click("Sign in again")
     assert "older than your revocation" in dev.text
     dev.click("Sign out at the provider")

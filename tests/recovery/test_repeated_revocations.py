@@ -216,7 +216,7 @@ def test_what_is_spared_stays_with_its_descendants(tmp_path):
         spare = [word for one in named for word in ("--spare", one)]
         wrong = "--spare", first.access_key[0]
         refused = salvage(node, newer, "--all", "--repeat-revocations", "--yes", *wrong, status=1)
-        assert f"would not end {first.access_key[0]}" in refused.stderr
+        assert f"would not revoke {first.access_key[0]}" in refused.stderr
         plan, _ = plan_of(node, newer, *spare)
         assert {row["Name"] for row in plan["Spared"]} == {*named, child[0], by_replacement[0]}
         assert works(node, thief.access_key)

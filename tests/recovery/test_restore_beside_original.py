@@ -80,10 +80,10 @@ def test_an_earlier_copy_stops_only_a_real_recovery(cluster):
     asked = spare_machine(cluster).run("recover", "--yes")
     assert asked.returncode == 1 and "needs your choice" in asked.stderr
 
-    assert "undecided copy" in original.start().done("recover", "--plan")
+    assert "split brain" in original.start().done("recover", "--plan")
     chosen = survey(original)["Plan"]["History"]
     original.done("recover", "--yes", "--no-salvage", "--choose", chosen)
-    assert "undecided copy" not in original.done("recover", "--plan")
+    assert "split brain" not in original.done("recover", "--plan")
 
 
 def test_a_flag_replaces_an_original_that_runs(cluster):

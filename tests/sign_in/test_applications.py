@@ -111,7 +111,7 @@ def test_the_revocation_of_the_creator_ends_the_application_unless_it_is_spared(
     team, consoles, admin, name
 ):
     answer = admin.send(APPLICATION, admin.application_form(ADMINISTRATORS, name=name))
-    assert "revoking you ends it too, unless it is spared" in answer.text
+    assert "revoking you revokes it too, unless it is spared" in answer.text
     spared = access_key_on(answer)
     ended = create(admin, unique_name("application"))
     chief = team.visitor(consoles, ADMINISTRATORS)

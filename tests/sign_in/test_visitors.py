@@ -119,7 +119,7 @@ def test_a_revoked_person_is_out_at_the_next_click(team, consoles):
     for page in ("keys", "command-line"):
         for console in consoles:
             shown = visitor.copy(console).open(address(AUDITORS, page))
-            assert shown.status == 403 and "Your session has ended" in shown.text
+            assert shown.status == 403 and "Your session has expired or was revoked" in shown.text
     again = visitor.open("/sign-in")
     assert again.status == 403 and "Your access was revoked" in again.text
     assert "keystead credentials readmit" in again.text

@@ -111,7 +111,10 @@ def test_each_refusal_names_its_cause_and_no_secret(node, user):
     _, _, seconds, proof = token.split(".")
     session = keys_of(assume(user.client("sts"), new_role(node)))
     for wrong, cause in [
-        (lasting_token(node, user), "lasting token works only in Vault's API. For gRPC, compute"),
+        (
+            lasting_token(node, user),
+            "non-expiring token works only in Vault's API. For gRPC, compute",
+        ),
         (f"{key_id}:{secret}", "ACCESS_KEY_ID:SECRET. For gRPC, compute"),
         (timed_token((key_id, secret[::-1])), "Check the secret access key"),
         (timed_token(session[:2]), "needs a long-term access key"),

@@ -191,7 +191,7 @@ class Week:
         self.ada.press("Confirm")
         assert not any(map(self.team.works, sessions))
         self.dev.follow("Keys")
-        assert "Your session has ended" in self.dev.text
+        assert "Your session has expired or was revoked" in self.dev.text
         self.dev.sign_in()
         assert "Your access was revoked" in self.dev.text
         self.laptop.age(-1)

@@ -196,7 +196,10 @@ fn relation(survey: &Survey, position: usize) -> Option<String> {
     if !is_replaced
         && others().any(|(_, other)| is_relative(other) && history.is_undecided_copy_beside(other))
     {
-        return Some("It is an undecided copy, restored while its original ran.".to_owned());
+        return Some(
+            "It is a copy that was restored while its original ran, which caused a split brain."
+                .to_owned(),
+        );
     }
     // A test has all changes of an idle original, but that is no reason to prefer the test.
     let may_be_test = |other: &History| {

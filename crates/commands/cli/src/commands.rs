@@ -59,7 +59,7 @@ pub enum Command {
     Provider(access::provider::ProviderArguments),
     /// Sign in with the company's account, and save a role's credentials to an AWS profile.
     Login(Box<login::LoginArguments>),
-    /// End a sign-in of `keystead login`: its sessions and their renewal.
+    /// Revoke a sign-in of `keystead login`: its sessions and their renewal.
     Logout(login::logout::LogoutArguments),
     /// Manage services that act on behalf of users.
     #[command(subcommand)]

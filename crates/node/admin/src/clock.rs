@@ -52,15 +52,15 @@ pub(crate) async fn reset(region: &RegionServer) -> Result<ResetTimeResponse, St
     // The next command shows what the clocks of the majority say.
     region.propose_system_checked(Operation::Tick(Tick {})).await.map_err(|_| {
         Status::unknown(
-            "the cluster clock was reset and all sessions have ended, but a majority has not \
+            "the cluster clock was reset and all sessions were revoked, but a majority has not \
              confirmed the new time. Check it with `keystead node status`",
         )
     })?;
     let clock = region.view().clock();
     if clock > clock::now().plus(MAX_AHEAD_MS) {
         return Err(failed_precondition(format!(
-            "all sessions have ended, but the cluster clock is back at {clock}, because the clocks \
-             of a majority of the members say so. Correct them, and repeat this command"
+            "all sessions were revoked, but the cluster clock is back at {clock}, because the \
+             clocks of a majority of the members say so. Correct them, and repeat this command"
         )));
     }
     Ok(ResetTimeResponse { clock_ms: clock.0 })

@@ -51,7 +51,7 @@ pub fn bearer_credentials(
         return Ok(Credentials::AccessKey { id: id.into(), secret: secret.to_owned().into() });
     }
     if bearer_token::split_access_key(token).is_some() {
-        return Err(wrong_kind("A lasting token works only in Vault's API."));
+        return Err(wrong_kind("A non-expiring token works only in Vault's API."));
     }
     if bearer_token::is_timed(token) {
         return read_timed_token(token).map(Credentials::TimedToken);

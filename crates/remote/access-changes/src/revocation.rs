@@ -4,8 +4,8 @@ use keystead_review_api::credentials::Revocation;
 
 pub const NO_ADMINISTRATOR: &str = "no administrator would be left: no other one has an active access \
     key or certificate, or has signed in. Create one first";
-const SECRET_WAS_SEEN: &str = "Replace each spared credential whose secret was seen: a copy of it still \
-    works, and may have made the other spared ones.";
+const SECRET_WAS_SEEN: &str = "Replace each spared credential whose secret was seen: a copy of it \
+    still works, and may have created the other spared ones.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Conclusion {
@@ -33,10 +33,11 @@ impl Conclusion {
 
     pub fn sentence(self) -> &'static str {
         match self {
-            Self::NothingFurther => "No further credential has ended.",
+            Self::NothingFurther => "No further credential was revoked.",
             Self::TargetNotFound => "The revocation is stored, but its target was not found.",
             Self::Unknown => {
-                "The revocation is stored. Until all members are upgraded, the cluster cannot tell whether it ends anything."
+                "The revocation is stored. Until all members are upgraded, the cluster cannot tell \
+                 whether it revokes anything."
             }
             Self::Partial => {
                 "The revocation has taken effect only in part: see above what still works."

@@ -55,7 +55,8 @@ impl From<anyhow::Error> for Problem {
             ) => (
                 StatusCode::FORBIDDEN,
                 "The cluster does not accept your credentials",
-                "If your session has ended, run `keystead login` and reload this page.",
+                "If your session has expired or was revoked, run `keystead login` and reload this \
+                 page.",
             ),
             Some(
                 "KMSInternalException"

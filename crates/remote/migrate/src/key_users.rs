@@ -54,7 +54,7 @@ impl KeyUsers {
         let title = format!("Who may read or forge data with the key {}", self.key);
         print_section(&title, &["Principal", "Access"], &self.rows)?;
         if self.has_outside_origin {
-            print_line("So may whoever supplies its key material, which comes from outside.")?;
+            print_line("So may anyone who supplies its key material, which comes from outside.")?;
         }
         Ok(())
     }

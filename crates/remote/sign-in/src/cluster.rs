@@ -93,7 +93,8 @@ impl Cluster {
         let service = RevokeCredentials::DECLARATION.service.signing_name;
         match patiently(|| client.call_service(service, &target, &input)).await {
             Err(error) if Self::is_too_old(&error) => Err(error.context(
-                "until all nodes run 0.6.0, only `keystead account revoke-sessions --role` ends a session",
+                "until all nodes run 0.6.0, only `keystead account revoke-sessions --role` revokes \
+                 a session",
             )),
             Err(error) if !Self::has_session_ended(&error) => Err(error),
             Err(error) => Ok(error_code(&error) == Some("ExpiredTokenException")),

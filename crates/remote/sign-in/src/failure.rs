@@ -98,7 +98,7 @@ impl Cause {
                 "A code works once, and only for a moment. You can begin again.",
             ),
             Self::RenewalRefused => (
-                "The identity provider has ended this sign-in",
+                "This sign-in has expired or was revoked at the identity provider",
                 "You can sign in again. The provider's administrator decides how long a sign-in lasts.",
             ),
             Self::ForeignToken => (

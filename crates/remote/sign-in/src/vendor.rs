@@ -91,7 +91,10 @@ impl Vendor {
             Self::Google => {
                 "Refresh tokens last until `keystead logout`, or until the person's account ends."
             }
-            _ => "Let refresh tokens end as early as your people can bear, such as after 12 hours.",
+            _ => {
+                "Let refresh tokens expire as early as your people can bear, such as after 12 \
+                 hours."
+            }
         }
     }
 

@@ -68,7 +68,7 @@ const DECISIONS: &[(&[&str], Decision)] = &[
         "Only the transit API changes its mounts. Check this one with `vault secrets list -detailed`.")),
     (&["CreateKvMount"], NoCommand(
         "The mount gives no rights of its own. If no client uses it, remove it with `vault secrets disable`.")),
-    (&["RevokeToken"], NoCommand("A revoked token stays ended. Its holder needs a new one.")),
+    (&["RevokeToken"], NoCommand("A revoked token stays revoked. Its holder needs a new one.")),
     (&["CreateToken", "RenewToken"], Harmless),
 
     // IAM
@@ -100,7 +100,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
     (&["RemoveKmipCertificate"], Writes(credentials::remove_enrolment)),
     (&["RevokeCredentials"], Writes(credentials::revoke)),
     (&["ReadmitPerson"], Writes(credentials::readmit)),
-    (&["RevokeSessions"], NoCommand("The sessions stay ended. Their holders can start new ones.")),
+    (&["RevokeSessions"], NoCommand(
+        "The sessions stay revoked. Their holders can start new ones.")),
     (&["AssumeRole", "AssumeRoleWithWebIdentity", "GetFederationToken", "RenewOperatorCertificate"], Harmless),
 
     // Operators
@@ -110,7 +111,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
         Writes(operators::turn_switch)),
     (&["BreakGlass"], Writes(operators::break_glass)),
     (&["CreateJoinToken", "IssueNodeCertificate"], NoCommand(
-        "With this, a machine can join and get all keys. Look for strangers in `keystead cluster status`, and run `keystead cluster rotate-authority`.")),
+        "With this, a machine can join and get all keys. Look for unknown members in `keystead \
+         cluster status`, and run `keystead cluster rotate-authority`.")),
     (&["CreateBackup"], NoCommand(
         "The intruder has a backup, and nothing takes it back. With a seal of that time, it gives all keys of that time.")),
     (&["AddSeal", "ConfirmSeal", "RemoveSeals", "PrepareRoot", "RotateRoot", "CollectShare", "ConfirmShare"], NoCommand(
@@ -125,7 +127,8 @@ const DECISIONS: &[(&[&str], Decision)] = &[
     (&["Repair", "ChooseHistory", "SalvageKey"], NoCommand(
         "The cluster may have other keys than before, and no command knows which you want. Compare two backups with `keystead backup compare`.")),
     (&["RepeatRevocations"], NoCommand(
-        "The credentials stay ended, and their holders need new ones. `keystead credentials list` names the revoked persons.")),
+        "The credentials stay revoked, and their holders need new ones. `keystead credentials \
+         list` names the revoked persons.")),
     (&["DismissRevocations"], NoCommand(
         "This has ended a warning. Run `keystead cluster salvage --repeat-revocations --plan` with each source of a salvage.")),
     (&["AcknowledgeDisk"], NoCommand(

@@ -138,8 +138,8 @@ impl Findings {
         let admitted = BTreeSet::from_iter(admitted).into_iter().map(|caller| {
             format!(
                 "Their changes have let in {caller}. What that caller did with this access counts \
-                 as theirs, and only the way back ends the credentials that it got. The caller's own \
-                 credentials are not ended."
+                 as theirs, and only the way back revokes the credentials that it got. The \
+                 caller's own credentials are not revoked."
             )
         });
         let doubtful = self.doubtful_callers.iter().map(|caller| {

@@ -17,13 +17,13 @@ pub enum RenewalError {
          renewal on`"
     )]
     Paused,
-    #[error("a drill or an undecided copy renews no certificate")]
+    #[error("a drill, or a restored copy in a split brain, renews no certificate")]
     Copy,
     #[error("the certificate is neither from the recovery kit nor a recorded renewal")]
     Foreign,
     #[error("the certificate needs no renewal yet")]
     NotDue,
-    #[error("the certificate ends with its CA, which needs a successor")]
+    #[error("the certificate expires with its CA, so a CA rotation is needed")]
     CaEnds,
     #[error("the issuer was just replaced; try again")]
     NoIssuer,

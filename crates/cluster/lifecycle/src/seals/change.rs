@@ -184,7 +184,7 @@ pub fn has_manual_seal(roots: &[WrappedRootKey]) -> bool {
 pub fn seal_setup_warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     let mut warnings = Vec::new();
     if seals.len() < 2 {
-        warnings.push("there is one seal: whoever loses it loses every key; add another one");
+        warnings.push("there is one seal: if you lose it, you lose every key; add another one");
     }
     if seals.iter().any(|seal| seal.is_refused) {
         warnings.push(

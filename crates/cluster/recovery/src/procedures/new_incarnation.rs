@@ -106,7 +106,7 @@ fn print_notice(survey: &Survey, view: &View, machine: &impl Machine, operator: 
         );
     }
     operator.notify(
-        "All sessions end now, and so do transit tokens. Keys that are pending deletion are kept \
+        "All sessions and transit tokens are revoked now. Keys that are pending deletion are kept \
          for at least 7 days.",
     );
     operator.notify(
@@ -138,7 +138,10 @@ fn warn_of_running(
         ));
     }
     if survey.has_running_original(view, running) {
-        operator.notify("This node becomes an undecided copy. For a test, use --drill instead.");
+        operator.notify(
+            "This node becomes a second cluster, which causes a split brain. For a test, use \
+             --drill instead.",
+        );
     }
     operator.notify(
         "Both clusters will alert until you run `keystead recover` on the one that shall go on, and \

@@ -86,7 +86,7 @@ pub async fn run(
     let decision = Decision { state, cause, salvage_from: Vec::new(), may_lack_records, running };
     let new = decision.prepare(surveyed.survey, machine, operator)?;
     if !is_copy {
-        operator.notify("The original cluster must be gone for good. For a test, add --drill.");
+        operator.notify("The original cluster must be permanently gone. For a test, add --drill.");
     }
     operator.confirm("Restore it?")?;
     machine.begin(new).await

@@ -70,7 +70,7 @@ impl Surveyed {
         if !waits.is_empty() {
             operator.notify(
                 "Checking whether the original cluster still writes to its archive. A drill skips \
-                 this. So does --replace-original, for an original that is gone for good.",
+                 this. So does --replace-original, for an original that is permanently gone.",
             );
         }
         waits.iter().for_each(|wait| operator.notify(wait));

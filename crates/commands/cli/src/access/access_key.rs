@@ -45,7 +45,7 @@ enum AccessKeyCommand {
         #[command(flatten)]
         credential: CredentialArguments,
     },
-    /// Stop an access key at once, and end the sessions that came from it.
+    /// Stop an access key at once, and revoke the sessions that came from it.
     Deactivate {
         #[command(flatten)]
         target: Target,
@@ -53,9 +53,9 @@ enum AccessKeyCommand {
         #[arg(long)]
         yes: bool,
     },
-    /// Let a deactivated access key work again; its old sessions stay ended.
+    /// Let a deactivated access key work again; its old sessions stay revoked.
     Activate(Target),
-    /// Delete an access key for good; asks for confirmation.
+    /// Delete an access key permanently; asks for confirmation.
     Delete {
         #[command(flatten)]
         target: Target,
@@ -158,8 +158,8 @@ fn check_id(id: &str) -> Result<()> {
     );
     ensure!(
         !id.starts_with(SESSION_PREFIX),
-        "{id} belongs to a session, which `keystead credentials revoke` or \
-        `keystead account revoke-sessions` ends; see docs/recover/leaked-credential.md#a-session"
+        "{id} belongs to a session, which you can revoke with `keystead credentials revoke` or \
+        `keystead account revoke-sessions`; see docs/recover/leaked-credential.md#a-session"
     );
     Ok(())
 }

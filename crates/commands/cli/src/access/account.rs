@@ -42,7 +42,7 @@ pub struct AccountArguments {
     account: AccountId,
 }
 
-/// A node, and the principal whose sessions end.
+/// A node, and the principal whose sessions are revoked.
 #[derive(Args)]
 pub struct RevokeSessionsArguments {
     #[command(flatten)]

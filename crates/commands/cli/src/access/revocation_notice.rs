@@ -7,7 +7,7 @@ use keystead_types::ServiceName;
 
 pub fn after_access_key(id: &str) {
     eprint_line(&format!(
-        "Any access keys and KMIP certificates that it has made still work. After a leak, run \
+        "Any access keys and KMIP certificates that it has created still work. After a leak, run \
          `keystead credentials revoke {id} --with-descendants`."
     ));
 }
@@ -21,9 +21,9 @@ pub fn after_service_key(service: &ServiceName) {
 
 pub fn after_user() {
     eprint_line(
-        "Any credentials that the user has made for others still work, and a certificate for this \
-         name would work for a new user of the name. `keystead credentials revoke` ends them: give \
-         --user with the user's unique id from the audit trail, or --certificate.",
+        "Any credentials that the user has created for others still work, and a certificate for \
+         this name would work for a new user of the name. Revoke them with `keystead credentials \
+         revoke`: give --user with the user's unique id from the audit trail, or --certificate.",
     );
 }
 
@@ -37,7 +37,7 @@ pub fn after_kmip_certificate() {
 pub fn after_operator() {
     eprint_line(
         "Any access keys, join tokens and shares that the operator has obtained still work. \
-         `keystead credentials revoke FINGERPRINT --with-descendants` ends those access keys.",
+         `keystead credentials revoke FINGERPRINT --with-descendants` revokes those access keys.",
     );
 }
 
@@ -50,6 +50,6 @@ pub fn after_sessions(still_working: &[String]) {
     }
     eprint_line(
         "Access keys, certificates and identity providers can start new sessions. \
-         `keystead credentials revoke` ends those too.",
+         Revoke those too, with `keystead credentials revoke`.",
     );
 }

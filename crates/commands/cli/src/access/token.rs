@@ -46,7 +46,7 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     if arguments.lasting {
         ensure!(
             own.session_token.is_none(),
-            "a lasting token needs an access key, and not a session"
+            "a non-expiring token needs an access key, and not a session"
         );
         client.account().await.context("check the access key")?;
         let token = bearer_token::of_access_key(&own.access_key_id, &own.secret_access_key);

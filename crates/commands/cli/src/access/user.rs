@@ -142,7 +142,7 @@ async fn delete(client: &Client, user: &str, yes: bool) -> Result<()> {
 
     let mut parts = vec![format!("user {user}")];
     parts.extend(attachments.iter().map(Attachment::describe));
-    confirm(yes, &format!("This removes for good: {}.", parts.join(", ")))?;
+    confirm(yes, &format!("This permanently removes: {}.", parts.join(", ")))?;
     let unfinished = || format!("the deletion of user {user} did not finish");
     for attachment in attachments {
         attachment.remove(client, user).await.with_context(unfinished)?;

@@ -29,7 +29,7 @@ pub enum AuditCommand {
     Tail(tail::TailArguments),
     /// Write all records that match to standard output, oldest first.
     Export(search::ExportArguments),
-    /// Follow a leaked credential: the credentials that it made, what they did, and the way back.
+    /// Follow a leaked credential: the credentials that it created, what they did, and the way back.
     Trace(trace::TraceArguments),
     /// List all keys with their age, rotation, last use and users outside the account.
     Inventory(inventory::keys::InventoryArguments),

@@ -119,7 +119,7 @@ pub async fn run(
             next_traces.iter().for_each(|command| eprint_line(&format!("  {command}")));
         }
         if !commands.is_empty() {
-            eprint_line("To end these credentials (in a script, add --yes):");
+            eprint_line("To revoke these credentials (in a script, add --yes):");
             commands.iter().for_each(|command| eprint_line(&format!("  {command}")));
         }
     }

@@ -24,8 +24,8 @@ const FIRST_POLL_DELAY: Duration = Duration::from_millis(100);
 /// Each question leaves an audit record.
 const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
-const WITHOUT_ANSWER: &str = "On a node, run `keystead diagnose`. If all machines are gone for good, \
-                              see docs/recover/lost-site.md";
+const WITHOUT_ANSWER: &str = "On a node, run `keystead diagnose`. If all machines are permanently \
+                              gone, see docs/recover/lost-site.md";
 
 /// Arguments of `keystead health`.
 #[derive(Args)]

@@ -96,7 +96,7 @@ pub enum ClusterCommand {
     DismissRevocations(NodeArguments),
     /// Confirm that the time is right after a clock jump, so that postponed deletions take place.
     ConfirmTime(time::TimeArguments),
-    /// Set the cluster clock back after the clocks of the members were ahead; all sessions end.
+    /// Set the cluster clock back after the clocks of the members were ahead; revokes all sessions.
     ResetTime(time::TimeArguments),
     /// Show the members of the cluster.
     Status(ShowNodeArguments),

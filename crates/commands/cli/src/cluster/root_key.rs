@@ -119,7 +119,7 @@ async fn rotate(
     }
     let members = next.members.join(", ");
     eprint_line(&format!(
-        "The members get it: {members}. If one is not yours, say no, remove it and begin anew."
+        "The members get it: {members}. If one is not yours, say no, remove it and begin again."
     ));
     let question = if next.shares.is_empty() {
         "Replace the root key?"

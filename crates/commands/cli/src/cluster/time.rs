@@ -64,8 +64,8 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
         return print_outcome(&text, false, clock);
     }
     eprint_line(&format!("The cluster clock says {clock}, and this node's says {now}."));
-    eprint_line("Correct the clocks of all members first. All sessions will end.");
-    eprint_line("All transit tokens will end, too.");
+    eprint_line("Correct the clocks of all members first. All sessions will be revoked.");
+    eprint_line("All transit tokens will be revoked, too.");
     confirm(yes, "Set the cluster clock back to this node's?")?;
     let request = ResetTimeRequest { region: region.region_name() };
     let done = client

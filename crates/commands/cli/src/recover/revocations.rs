@@ -67,7 +67,7 @@ impl<'s> SourceRevocations<'s> {
             );
         }
         bail!(
-            "this salvage would not end {id}, so it cannot spare it; nothing was changed. \
+            "this salvage would not revoke {id}, so it cannot spare it; nothing was changed. \
              Without --spare, --repeat-revocations --plan shows the ids"
         )
     }
@@ -120,7 +120,7 @@ impl<'s> SourceRevocations<'s> {
 
     pub fn print_plan(&self) -> Result<()> {
         print_section("Revocations to repeat", &["Name", "Owner", "Reason"], &self.ending_rows())?;
-        let title = "These stay, although they stem from something that ends";
+        let title = "These stay, although they stem from something that is revoked";
         print_section(title, &["Name", "Owner", "Reason"], &self.staying_rows())
     }
 
@@ -184,8 +184,8 @@ impl<'s> SourceRevocations<'s> {
     /// Prints what the tables of the plan cannot show.
     pub fn explain_plan(&self) {
         eprint_line(
-            "Sessions and tokens that came from these end too. Credentials that only the source has, \
-             such as replacements, are not added.",
+            "Sessions and tokens that came from these are revoked too. Credentials that only the \
+             source has, such as replacements, are not added.",
         );
         warn(self.accounts_without_administrator().iter().map(|account| {
             format!(
@@ -197,8 +197,8 @@ impl<'s> SourceRevocations<'s> {
         if !self.can_be_exact() {
             eprint_line(&format!(
                 "warning: before cluster version {REPEATED_REVOCATIONS_VERSION}, a user is revoked \
-                 as of now. So the user's later sessions and tokens end too, and so do later \
-                 certificates that the cluster has not seen."
+                 as of now. So the user's later sessions and tokens are revoked too, and so are \
+                 later certificates that the cluster has not seen."
             ));
         }
     }
@@ -255,7 +255,9 @@ impl<'s> SourceRevocations<'s> {
         for new in rest.repetitions.iter().filter(|one| one.cause == Cause::Descendant) {
             if self.repetitions().all(|planned| planned.subject != new.subject) {
                 let name = new.subject.description();
-                eprint_line(&format!("{name} was made after the plan, and must end too."));
+                eprint_line(&format!(
+                    "{name} was created after the plan, and must be revoked too."
+                ));
             }
         }
     }
@@ -331,7 +333,8 @@ impl<'s> SourceRevocations<'s> {
         if answer.as_ref().is_err_and(is_unknown_call) {
             bail!(
                 "this node's version cannot repeat revocations, so none was repeated. Upgrade the \
-                 node first, or end the credentials of the plan with `keystead credentials revoke`"
+                 node first, or revoke the credentials of the plan with `keystead credentials \
+                 revoke`"
             );
         }
         answer.into_message().context(step)?;

@@ -38,10 +38,10 @@ pub struct SalvageArguments {
     /// Add this key or its missing material, even if it was deleted on purpose; may be repeated.
     #[arg(long = "key", alias = "key-id", value_name = "KEY", value_parser = parse_key_id)]
     keys: Vec<KeyId>,
-    /// End the credentials, users and persons that the source has revoked; --all does not imply this.
+    /// Revoke the credentials, users and persons that the source has revoked; --all does not imply this.
     #[arg(long)]
     repeat_revocations: bool,
-    /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
+    /// Leave this access key or KMIP certificate working, with all that it has created; may be repeated.
     #[arg(long, value_name = "ID")]
     spare: Vec<CredentialId>,
     /// Show the plan, and change nothing.
@@ -118,7 +118,8 @@ pub async fn run(arguments: SalvageArguments) -> Result<()> {
     }
     if repeats {
         let count = repeatable.count();
-        questions.push(format!("Repeat {count} revocations? Ended credentials never work again."));
+        questions
+            .push(format!("Repeat {count} revocations? Revoked credentials never work again."));
     }
     if !questions.is_empty() {
         terminal.confirm(&questions.join(" "))?;

@@ -154,7 +154,7 @@ Machines: {machines}
 Backups:  {backups}
 
 Keep this file outside the site, and apart from its passphrase.
-If the site is lost for good, install Keystead on new machines. Then:
+If the site is permanently lost, install Keystead on new machines. Then:
 
 1. On your own machine, run this. Add --machines if the names have changed.
      keystead cluster prepare new-site --kit {KIT_FILE}

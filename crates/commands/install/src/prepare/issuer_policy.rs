@@ -19,10 +19,10 @@ const WITHOUT_ISSUERS: [&str; 3] = ["drill", "operator", "reader"];
 
 #[derive(Args)]
 pub struct IssuerArguments {
-    /// Let mbedTLS connect. A thief of a machine's issuer can then pose as any server to such clients.
+    /// Let mbedTLS connect. An attacker who steals a machine's issuer can then impersonate any server to such clients.
     #[arg(long, conflicts_with_all = WITHOUT_ISSUERS)]
     pub risk_forged_names: bool,
-    /// Let gRPC's C core connect to machines with an IP address. A thief of their issuers can then pose as any address.
+    /// Let gRPC's C core connect to machines with an IP address. An attacker who steals their issuers can then impersonate any address.
     #[arg(long, conflicts_with_all = WITHOUT_ISSUERS)]
     pub risk_forged_addresses: bool,
     /// Keep each machine's issuer on that machine and out of the backups, as a new cluster does.
@@ -64,14 +64,14 @@ impl IssuerPolicy {
         let mut warnings = Vec::new();
         if self.risks_forged_names {
             warnings.push(
-                "with --risk-forged-names, a thief of a machine's disk and seal can pose as any \
-                 server to a client with mbedTLS that trusts ca.pem",
+                "with --risk-forged-names, an attacker who steals a machine's disk and seal can \
+                 impersonate any server to a client with mbedTLS that trusts ca.pem",
             );
         }
         if self.risks_forged_addresses {
             warnings.push(
-                "with --risk-forged-addresses, a thief of a machine's disk and seal can pose as \
-                 any IP address to a client that trusts ca.pem",
+                "with --risk-forged-addresses, an attacker who steals a machine's disk and seal \
+                 can impersonate any IP address to a client that trusts ca.pem",
             );
         }
         if !has_issuers && !warnings.is_empty() {

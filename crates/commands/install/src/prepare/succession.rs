@@ -73,7 +73,7 @@ impl Succession {
         let next = self
             .next_node_ca
             .take()
-            .context("this kit has no successor; name the kit that --successor add has written")?;
+            .context("this kit has no new CA; name the kit that --successor add has written")?;
         self.previous_node_cas.push_str(mem::replace(node_ca, next).certificate());
         Ok(())
     }

@@ -58,7 +58,11 @@ impl Core {
         if let Err(error) = self.healer.record(act).await {
             return refused(format!("the leader cannot write the audit record: {error}"));
         }
-        tracing::warn!(dead = %dead.1, successor = %successor.1, "passing the vote of a dead member to its successor");
+        tracing::warn!(
+            dead = %dead.1,
+            successor = %successor.1,
+            "passing the vote of a dead member to its replacement"
+        );
         self.promote_in_place_of(id, Some(silent)).await
     }
 

@@ -58,8 +58,8 @@ fn note_on_revocation(trace: &Trace, record: &Value) -> Option<String> {
     let options = String::from_iter(missing.map(|id| format!(" --spare {id}")));
     (!options.is_empty() && concerned.any(|id| trace.credentials.contains_key(id))).then(|| {
         format!(
-            "The commands of this trace would end credentials that the revocation {} has spared. If \
-             that revocation was yours, repeat the trace with{options}.",
+            "The commands of this trace would revoke credentials that the revocation {} has \
+             spared. If that revocation was yours, repeat the trace with{options}.",
             record["eventID"].as_str().unwrap_or_default()
         )
     })

@@ -314,8 +314,8 @@ impl Trace {
                      --person` has revoked that person."
                 ),
                 None => format!(
-                    "Some records of {name} name no credential. End the certificate with `keystead \
-                     credentials revoke --certificate FILE`."
+                    "Some records of {name} name no credential. Revoke the certificate with \
+                     `keystead credentials revoke --certificate FILE`."
                 ),
             });
             self.count(&record, line, &name, "")?;
@@ -392,7 +392,7 @@ impl Trace {
             )
         }));
         if LASTING_RESULTS.contains(&operation.as_str()) {
-            self.notes.insert(format!("No revocation ends what they obtained with {operation}."));
+            self.notes.insert(format!("No revocation covers what they obtained with {operation}."));
         }
         let is_retry = whole["additionalEventData"]["keysteadRetry"] == true;
         let is_of_token = TOKEN_OPERATIONS.contains(&operation.as_str());

@@ -97,8 +97,8 @@ impl Call<'_> {
         }
         if is_found && planned.command.kept.is_empty() {
             entries.push(unchecked(
-                "Access that it has given to others by a policy, a grant or a role's trust stays. So \
-                 does a credential whose maker is unknown.",
+                "Access that it has given to others by a policy, a grant or a role's trust stays. \
+                 So does a credential whose creator is unknown.",
                 self.trace_command(planned),
             ));
         }
@@ -141,7 +141,7 @@ impl Call<'_> {
         let left = count.saturating_sub(planned.plan.ended.len());
         let mut entries = Vec::new();
         if left > 0 {
-            let what = format!("Stored credentials that it has made, and that stay: {left}.");
+            let what = format!("Stored credentials that it has created, and that stay: {left}.");
             entries.push(of_target(what, Some(command.clone())));
         }
         let records = &planned.evidence.session;
@@ -201,8 +201,8 @@ impl Call<'_> {
     fn certificate_in_other_accounts(&self, target: &CredentialTarget) -> Option<StillWorks> {
         let account = self.account.filter(|_| target.id.fingerprint().is_some())?;
         let what = format!(
-            "The certificate ends only for account {account}. An operator who names no account ends \
-             it in all."
+            "The certificate is revoked only for account {account}. An operator who names no \
+             account revokes it in all accounts."
         );
         Some(unchecked(what, None))
     }

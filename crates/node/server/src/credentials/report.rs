@@ -90,17 +90,17 @@ impl Call<'_> {
             ..Default::default()
         };
         let counts = [
-            ("Further credentials that end", plan.ended.len() - ended.len()),
+            ("Further credentials that are revoked", plan.ended.len() - ended.len()),
             ("Further credentials that are spared", plan.kept.len() - kept.len()),
             (
-                "Credentials in other accounts, which an operator can end",
+                "Credentials in other accounts, which an operator can revoke",
                 plan.in_other_accounts.len(),
             ),
         ];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         output.notes.extend(counts.map(|(title, count)| format!("{title}: {count}.")));
         if plan.ended.iter().any(|credential| self.own_id.as_ref() == Some(&credential.id)) {
-            output.notes.push("This ends the credential that you are using.".into());
+            output.notes.push("This revokes the credential that you are using.".into());
         }
         // A gap in the past hides at most a last use. One with an open end may hide a sign-in.
         let gaps = planned.evidence.gaps.after(self.view.clock()).descriptions();
@@ -154,7 +154,7 @@ impl Call<'_> {
             true
         };
         if is_found && (id.is_access_key() || self.view.is_credential_revoked(self.account, id)) {
-            output.notes.push(format!("{id} has already ended."));
+            output.notes.push(format!("{id} is already revoked or deleted."));
         } else if is_listed {
             output.ended.insert(0, row);
         }
@@ -186,7 +186,7 @@ impl Call<'_> {
             return planned.plan.ended.is_empty().then(|| {
                 "No certificate with this fingerprint is known, so check its spelling. Only the \
                  certificate or the public key with this hash is refused from now on; \
-                 `--certificate FILE` ends every certificate with the same key."
+                 `--certificate FILE` revokes every certificate with the same key."
                     .to_owned()
             });
         };
@@ -228,11 +228,12 @@ impl Call<'_> {
             "No user has this id now, so check its spelling. Certificates that the cluster has not \
              seen would work for a new user of the former name."
         } else if keeps_own_key {
-            "The user's tokens and sessions end, and all certificates for this name that have begun by \
-             now. A spared access key keeps only its lasting token, which works as long as that key, \
-             and the sessions of the roles that it has assumed."
+            "The user's tokens and sessions are revoked, and so are all certificates for this name \
+             that have begun by now. A spared access key keeps only its non-expiring token, which \
+             works as long as that key, and the sessions of the roles that it has assumed."
         } else {
-            "All sessions of the user end, and all certificates for this name that have begun by now."
+            "All sessions of the user are revoked, and so are all certificates for this name that \
+             have begun by now."
         }));
         !is_id_of_no_user || has_descendants(output)
     }
@@ -254,8 +255,8 @@ impl Call<'_> {
         let subject = &person.subject;
         output.notes.push(if is_found {
             format!(
-                "All sessions of {} in account {} end, and no new one begins until `keystead \
-                 credentials readmit`.",
+                "All sessions of {} in account {} are revoked, and no new one begins until \
+                 `keystead credentials readmit`.",
                 output.person.clone().unwrap_or_default(),
                 person.account
             )
@@ -268,8 +269,8 @@ impl Call<'_> {
         } else {
             format!(
                 "The subject {subject:?} of {provider} matches no known person, and the cluster \
-                 knows only the sign-ins since cluster version {PEOPLE_VERSION}. Whoever has this \
-                 subject is refused until `keystead credentials readmit`."
+                 knows only the sign-ins since cluster version {PEOPLE_VERSION}. Anyone who has \
+                 this subject is refused until `keystead credentials readmit`."
             )
         });
         Ok(is_found)

@@ -197,7 +197,8 @@ impl Call<'_> {
                  credential or the user that it stems from."
             ))),
             None => Err(invalid(format!(
-                "This revocation would not end {id}, so it cannot spare it. --plan shows the ids."
+                "This revocation does not include {id}, so it cannot spare it. --plan shows the \
+                 ids."
             ))),
         }
     }
@@ -223,8 +224,8 @@ impl Call<'_> {
                  trail, which begins with AIDA.",
             ),
             Reason::AccessKeyNotFound => not_found(
-                "There is no such access key, and nothing that it has made. `keystead credentials \
-                 list` shows the ids.",
+                "There is no such access key, and nothing that it has created. `keystead \
+                 credentials list` shows the ids.",
             ),
             _ => invalid(reason.to_string()),
         })

@@ -15,7 +15,8 @@ use super::{Call, denied};
 pub(super) const REVOKE: Action = action!("keystead:RevokeCredentials");
 const DELETE_ACCESS_KEY: Action = action!("iam:DeleteAccessKey");
 const REMOVE_KMIP_CERTIFICATE: Action = action!("keystead:RemoveKmipCertificate");
-pub(super) const ONLY_OPERATORS: &str = "Only an operator can end the certificate of an operator.";
+pub(super) const ONLY_OPERATORS: &str =
+    "Only an operator can revoke the certificate of an operator.";
 
 pub(super) struct Rights<'a> {
     pub caller: &'a Caller,
@@ -90,7 +91,9 @@ impl Rights<'_> {
             _ if credential.owner.is_empty()
                 && !matches!(self.caller.principal, Principal::Root(_)) =>
             {
-                Need::OtherCaller("Only the root or an operator can end a credential of the root.")
+                Need::OtherCaller(
+                    "Only the root or an operator can revoke a credential of the root.",
+                )
             }
             CredentialKind::AccessKey => {
                 let user = credential.owner.parse().ok().and_then(|id| view.user(&id));
@@ -110,7 +113,9 @@ impl Rights<'_> {
     /// Policies see the user, as in DeleteAccessKey. A denial names only the id.
     fn on_access_key(&self, id: &CredentialId, user: Option<&User>) -> Need {
         if self.caller.session.as_ref().is_some_and(|session| !session.is_role_session()) {
-            return Need::OtherCaller("As in IAM, the session of a user cannot end an access key.");
+            return Need::OtherCaller(
+                "As in IAM, the session of a user cannot revoke an access key.",
+            );
         }
         let mut resource =
             Resource::whole_account(DELETE_ACCESS_KEY, self.caller.principal.account());

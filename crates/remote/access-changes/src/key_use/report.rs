@@ -178,8 +178,8 @@ impl Report {
                 shown = format!("{shown} and {} more", roles.len() - MAX_SHOWN_ROLES);
             }
             ways.push(format!(
-                "existing sessions were not checked. Whoever still has a session of one of these \
-                 can use the key until it expires or is revoked: {shown}"
+                "existing sessions were not checked. Anyone who still has a session of one of \
+                 these can use the key until it expires or is revoked: {shown}"
             ));
         }
         ways

@@ -20,8 +20,8 @@ use crate::transcript::{Line, Transcript};
 const PAGE: &str = "new-credential";
 const NEEDED_ACTIONS: [Action; 3] =
     [action!("iam:CreateAccessKey"), action!("iam:ListAccessKeys"), action!("iam:GetUser")];
-const ENDS_WITH_CREATOR: &str = "The access key stems from you: revoking you ends it too, unless it \
-    is spared. Signing out does not end it.";
+const ENDS_WITH_CREATOR: &str = "The access key stems from you: revoking you revokes it too, \
+    unless it is spared. Signing out does not revoke it.";
 const NOT_AGAIN: &str = "It was not sent again, and a secret is shown only once. If the secret is lost, \
     revoke the access key, and choose \"New credential\" on the application's page.";
 

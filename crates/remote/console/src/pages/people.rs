@@ -109,10 +109,11 @@ pub(super) async fn ask_to_readmit(visit: &Visit<'_>) -> Outcome {
     }
     let transcript = Transcript::default();
     transcript.tell(&format!("This account then no longer refuses the person {person}."));
-    transcript.tell("The earlier sessions and credentials stay ended.");
+    transcript.tell("The earlier sessions and credentials stay revoked.");
     transcript.warn(
-        "first end this person's sessions at the identity provider. If its tokens do not say when a \
-         person has signed in, a `keystead login` from before the revocation could renew again",
+        "first revoke this person's sessions at the identity provider. If its tokens do not say \
+         when a person has signed in, a `keystead login` from before the revocation could renew \
+         again",
     );
     let title = format!("Readmit {}?", person.shown_name());
     let page = Steps {

@@ -253,7 +253,7 @@ async fn end_sessions(exchange: &Exchange<'_>, sessions: &[RoleSession]) -> Vec<
         let (id, until) = (&session.credentials.access_key_id, session.expires.0.exact());
         let (name, why) = (&role.name, format!("{error:#}"));
         if exchange.shared.may_warn("sign-out") {
-            tracing::warn!(%role, error = why, "the console could not end a session");
+            tracing::warn!(%role, error = why, "the console could not revoke a session");
         }
         let text = format!("The session of the role {name} may work until {until} ({why}).");
         let advice = format!("An administrator can run `keystead credentials revoke {id}`.");
@@ -279,7 +279,7 @@ pub(super) async fn end(exchange: &mut Exchange<'_>) -> Answer {
     };
     if lines.is_empty() && !sessions.is_empty() {
         lines.push(
-            "This browser's sessions have ended, also where you have pasted their credentials."
+            "This browser's sessions are revoked, also where you have pasted their credentials."
                 .into(),
         );
     }

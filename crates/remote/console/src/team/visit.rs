@@ -36,7 +36,11 @@ pub(super) async fn show(
     let unsaved =
         || if is_get { String::new() } else { Form::parse(form).get("policy").to_owned() };
     let Some(session) = exchange.cookies.session(role) else {
-        let advice = if is_get { "" } else { "Your session has ended, so nothing was changed." };
+        let advice = if is_get {
+            ""
+        } else {
+            "Your session has expired or was revoked, so nothing was changed."
+        };
         let invitation = entrance::invitation(exchange, Some(&back));
         return Message { advice, unsaved: &unsaved(), ..invitation }.show(StatusCode::FORBIDDEN);
     };
@@ -48,7 +52,7 @@ pub(super) async fn show(
             exchange.cookies.remove_person();
             let advice = if is_get { "" } else { "Nothing was changed." };
             let invitation = entrance::invitation(exchange, Some(&back));
-            let (title, unsaved) = ("Your session has ended", &unsaved());
+            let (title, unsaved) = ("Your session has expired or was revoked", &unsaved());
             let message = Message { title, advice, unsaved, ..invitation };
             return message.show(StatusCode::FORBIDDEN);
         }

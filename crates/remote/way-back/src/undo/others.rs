@@ -29,7 +29,9 @@ pub(super) fn of_credential(id: &str, case: Case<'_>) -> Option<Remedy> {
     let spared = spared(&Setting::Credential(id.to_owned()), case);
     let words = match (present, case.entry.wanted.as_ref().map(text)) {
         (None, _) => {
-            let reason = format!("{id} has ended for good. Its holder needs a new credential.");
+            let reason = format!(
+                "{id} is permanently revoked or deleted. Its holder needs a new credential."
+            );
             return Some(Remedy::none(reason));
         }
         (_, None) if case.findings.spared.contains(id) => return None,

@@ -41,7 +41,7 @@ impl NewToken {
         given.policies.refuse("a child has the rights of its parent; for other rights, create a user and run `keystead credentials token --lasting`")?;
         given.no_default_policy.ignore("no token has Vault's default policy");
         given.num_uses.refuse("the uses of a token are not counted")?;
-        given.no_parent.refuse("a token always ends with its parent")?;
+        given.no_parent.refuse("a token always expires or is revoked with its parent")?;
         given.id.refuse("Keystead chooses the token")?;
         given.role_name.refuse("Keystead has no roles for tokens")?;
         given.entity_alias.refuse("a child has the identity of its parent")?;

@@ -69,7 +69,8 @@ impl TokenRequest {
             ("revoke", "" | "self" | "accessor") => Self::Revoke(Target::read(whose, fields)?),
             ("create" | "revoke", "orphan") => {
                 return Err(Fault::invalid(
-                    "this route is not supported: a token always ends with its parent",
+                    "this route is not supported: a token always expires or is revoked with its \
+                     parent",
                 ));
             }
             ("accessors", "") => {

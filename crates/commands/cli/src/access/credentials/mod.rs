@@ -16,13 +16,13 @@ use exchange::ExchangeArguments;
 
 #[derive(Subcommand)]
 pub enum CredentialsCommand {
-    /// List access keys, tokens and certificates, with their maker and their last use.
+    /// List access keys, tokens and certificates, with their creator and their last use.
     List(Box<list::ListArguments>),
     /// List the people who have signed in, with their verified names and their roles.
     People(Box<people::PeopleArguments>),
-    /// End a credential for good, or all those of a user or a person; shows its plan first.
+    /// Revoke a credential permanently, or all those of a user or a person; shows its plan first.
     Revoke(Box<revoke::RevokeArguments>),
-    /// Let a revoked person sign in again; the earlier credentials stay ended.
+    /// Let a revoked person sign in again; the earlier credentials stay revoked.
     Readmit(Box<people::ReadmitArguments>),
     /// Print a token for gRPC calls or the transit API.
     Token(Box<token::TokenArguments>),

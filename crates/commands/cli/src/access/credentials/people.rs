@@ -90,7 +90,8 @@ pub async fn readmit(arguments: &ReadmitArguments) -> Result<()> {
     let shown = if arguments.person.is_some() { &person } else { &given };
     output::print_result(
         &format!(
-            "This account and Region no longer refuse the person {person}. Earlier credentials stay ended."
+            "This account and Region no longer refuse the person {person}. Earlier credentials \
+             stay revoked."
         ),
         &json!({ "Issuer": shown.issuer, "Subject": shown.subject }),
     )

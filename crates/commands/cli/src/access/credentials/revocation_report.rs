@@ -79,7 +79,7 @@ impl Report {
                 self.spared_rows(),
             ),
             (
-                "Credentials that you cannot end",
+                "Credentials that you cannot revoke",
                 &["Id", "Kind", "Owner", "Reason"],
                 self.not_ended_rows(),
             ),

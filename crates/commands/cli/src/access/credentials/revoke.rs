@@ -22,13 +22,13 @@ pub struct RevokeArguments {
     /// Access key id (AKIA…), id of a session or a token (ASIA…), or SHA-256 fingerprint of a certificate.
     #[arg(group = "target")]
     id: Option<String>,
-    /// End this certificate, in PEM or DER, and all others with its key.
+    /// Revoke this certificate, in PEM or DER, and all others with its key.
     #[arg(long, value_name = "FILE", group = "target")]
     certificate: Option<PathBuf>,
-    /// End all credentials of this user, and all that they made; for a deleted user, the unique id.
+    /// Revoke all credentials of this user, and all that they created; for a deleted user, the unique id.
     #[arg(long, value_name = "NAME", group = "target")]
     user: Option<UserName>,
-    /// End all sessions of the person with this verified name, and all that they made; refuse new ones.
+    /// Revoke all sessions of the person with this verified name, and all that they created; refuse new ones.
     #[arg(long, value_name = "NAME", group = "target")]
     person: Option<String>,
     /// The same for a subject of this identity provider, also before its first sign-in.
@@ -37,10 +37,10 @@ pub struct RevokeArguments {
     /// With --issuer: the claim `sub` of the person's tokens.
     #[arg(long, requires = "issuer", conflicts_with_all = ["id", "certificate", "user", "person"])]
     subject: Option<String>,
-    /// Also end every credential that was made with it, directly or through others.
+    /// Also revoke every credential that was created with it, directly or through others.
     #[arg(long)]
     with_descendants: bool,
-    /// Leave this access key or KMIP certificate working, with all that it has made; may be repeated.
+    /// Leave this access key or KMIP certificate working, with all that it has created; may be repeated.
     #[arg(long, value_name = "ID")]
     spare: Vec<String>,
     /// Succeed also if there is no such access key, user or provider, or if an id of --spare is not in the plan.
@@ -101,7 +101,7 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
     let mut connection = arguments.connection.connect().await?;
     let plan = Report::new(preview(&mut connection, &mut request).await?, &region);
     match (is_json, arguments.dry_run) {
-        (false, _) => plan.print("Credentials that end")?,
+        (false, _) => plan.print("Credentials to revoke")?,
         (true, true) => output::print_object(true, &plan.to_json(false))?,
         // Standard output has only the result.
         (true, false) => eprint_line(&format!("The plan: {:#}", plan.to_json(false))),
@@ -110,7 +110,7 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
     if arguments.dry_run {
         return Ok(());
     }
-    confirm(arguments.yes, "Ended credentials never work again.")?;
+    confirm(arguments.yes, "Revoked credentials never work again.")?;
     // The name could pass to another person between the plan and the run.
     if let Some((account, person)) = plan.person().filter(|_| request.person.is_some()) {
         request.person = None;
@@ -123,14 +123,15 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
         output::print_object(true, &result.to_json(true))?;
     } else {
         if result.differs_from(&plan) {
-            result.print("The plan has changed meanwhile. These credentials have ended")?;
+            result.print("The plan has changed meanwhile. These credentials were revoked")?;
         }
         output::print_line(result.conclusion(arguments.if_exists && arguments.id.is_some()))?;
     }
     let count = result.not_ended_count();
     ensure!(
         count == 0,
-        "{count} of the credentials could not be ended. An operator can end them with the same command"
+        "{count} of the credentials could not be revoked. An operator can revoke them with the \
+         same command"
     );
     Ok(())
 }

@@ -52,8 +52,8 @@ pub async fn end_replaced(path: &Path, provider: &Provider) -> Result<bool> {
     let (kept, to_revoke): (Vec<_>, Vec<_>) = record.unrevoked.drain(..).partition(shares_end);
     if !kept.is_empty() {
         eprint_line(
-            "The provider would end this sign-in together with the earlier one, so the earlier \
-             refresh token stays until this sign-in ends, or until `keystead logout`.",
+            "The provider would revoke this sign-in together with the earlier one, so the earlier \
+             refresh token stays until this sign-in expires, or until `keystead logout`.",
         );
     }
     let may_end_new = record.renewal.as_ref().is_some_and(|new| {
@@ -82,5 +82,5 @@ pub async fn end_replaced(path: &Path, provider: &Provider) -> Result<bool> {
 }
 
 pub fn not_ended(error: &anyhow::Error) -> String {
-    format!("`keystead logout` will try again to end the earlier sign-in: {error:#}")
+    format!("`keystead logout` will try again to revoke the earlier sign-in: {error:#}")
 }

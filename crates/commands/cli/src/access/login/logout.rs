@@ -61,8 +61,8 @@ pub async fn run(arguments: LogoutArguments) -> Result<()> {
         match cluster.end_session(&region, &session.credentials).await {
             Ok(is_known) => ensure!(
                 is_known || is_own_cluster,
-                "{} does not know the session {id}: it has already ended, or it belongs to another \
-                 cluster. Profile {name} keeps it",
+                "{} does not know the session {id}: it has expired, was already revoked, or \
+                 belongs to another cluster. Profile {name} keeps it",
                 cluster.endpoint
             ),
             Err(error) => {
@@ -85,7 +85,7 @@ pub async fn run(arguments: LogoutArguments) -> Result<()> {
     }
     failures.iter().for_each(|failure| eprint_line(&format!("{failure:#}")));
     bail!(
-        "the sign-in of profile {name} has not ended. Repeat this command later; to \
+        "the sign-in of profile {name} is not fully revoked. Repeat this command later; to \
          give up, delete {}",
         path.display()
     )

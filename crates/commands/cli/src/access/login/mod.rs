@@ -52,13 +52,15 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     let mut until = login.sign_in().await?;
     if !login.renews_after_ending_earlier().await {
         eprint_line(
-            "The provider has ended this sign-in together with the earlier one. Sign in once more.",
+            "The provider has revoked this sign-in together with the earlier one. Sign in once \
+             more.",
         );
         until =
             login.sign_in().await.context("the profile has a session, but does not renew it")?;
         ensure!(
             login.renews_after_ending_earlier().await,
-            "the profile has a session, but the provider has ended its renewal; repeat this command"
+            "the profile has a session, but the provider has revoked its refresh token; repeat \
+             this command"
         );
     }
     let name = login.profile.name();

@@ -155,7 +155,7 @@ impl Renewal {
         if !provider.revoke(&self.refresh_token).await? {
             eprint_line(&format!(
                 "The refresh token is deleted here, but {} has no way to revoke it. If it may have \
-                 been copied, end your sessions at that provider.",
+                 been copied, revoke your sessions at that provider.",
                 self.registration.issuer
             ));
         }
@@ -206,7 +206,7 @@ impl LockedRecord {
     /// `replaced` has the credentials that the profile has held.
     pub fn replace(&self, mut record: Record, replaced: Option<Credentials>) -> Result<()> {
         let earlier = self.read().inspect_err(|_| {
-            warn(["the earlier sign-in cannot be ended, because its record cannot be read"]);
+            warn(["the earlier sign-in cannot be revoked, because its record cannot be read"]);
         });
         let Ok(Some(earlier)) = earlier else { return self.write(&record) };
         let mut sessions = earlier.all_sessions(replaced);

@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 const ENDING_MS: u64 = 2 * 60_000;
 const PAUSE_AFTER_FAILURE_MS: u64 = 60_000;
-const ENDED: &str = "this sign-in has ended; run `keystead login` again";
+const ENDED: &str = "this sign-in has expired or was revoked; run `keystead login` again";
 
 #[derive(Args)]
 pub struct RenewArguments {
@@ -93,7 +93,7 @@ async fn lock_beside(session: &Session, file: &Path) -> Result<Option<LockedReco
 }
 
 fn keep(session: Session, error: &anyhow::Error) -> Session {
-    warn([format!("the session ends at {}, and was not renewed: {error:#}", session.expires)]);
+    warn([format!("the session expires at {}, and was not renewed: {error:#}", session.expires)]);
     session
 }
 

@@ -62,7 +62,7 @@ pub(super) async fn run(client: &Client, arguments: &DisconnectArguments) -> Res
     }
     let arn = provider.arn.to_string();
     if !arguments.dry_run {
-        confirm(arguments.yes, "The ended sessions never work again.")?;
+        confirm(arguments.yes, "The revoked sessions never work again.")?;
         let fields = [("OpenIDConnectProviderArn", arn.as_str())];
         client.change_iam(DELETE, &fields).await?;
         let found = find(client, "GetOpenIDConnectProvider", &fields).await;
@@ -86,7 +86,7 @@ pub(super) async fn run(client: &Client, arguments: &DisconnectArguments) -> Res
 fn describe(provider: &ConnectedProvider) -> String {
     let mut text = format!(
         "The plan for account {}:\n  Remove the provider {}. Its tokens no longer give a session, \
-         and all sessions that they have given end.\n",
+         and all sessions that they have given are revoked.\n",
         provider.arn.account,
         provider.arn.issuer.url()
     );
@@ -98,6 +98,6 @@ fn describe(provider: &ConnectedProvider) -> String {
             names.join(", ")
         );
     }
-    text + "Access keys and certificates that its people have made keep working. `keystead credentials \
-        list` names their makers."
+    text + "Access keys and certificates that its people have created keep working. `keystead \
+        credentials list` names their creators."
 }

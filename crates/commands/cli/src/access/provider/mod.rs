@@ -38,7 +38,7 @@ enum ProviderCommand {
     Connect(Box<ConnectArguments>),
     /// List the providers of the account, with the roles that trust each and their groups.
     List(FormatArguments),
-    /// Remove a provider, which ends the sessions of its people; shows its plan first. The roles stay.
+    /// Remove a provider, which revokes the sessions of its people; shows its plan first. The roles stay.
     Disconnect(DisconnectArguments),
 }
 

@@ -43,8 +43,9 @@ fn certificate_expires(one: &Validity, prepared_host: Option<String>, now: UnixM
         return expires(Condition::CertificateExpires, one, next, now);
     };
     let next = "With tls.renew, the node renews by itself once it is unsealed and has a majority \
-                and free disk space, unless its CA ends or the cluster is a restored copy that has \
-                not replaced its original. Otherwise install a new folder from the recovery kit.";
+                and free disk space, unless its CA expires or the cluster is a restored copy that \
+                has not replaced its original. Otherwise install a new folder from the recovery \
+                kit.";
     with_installation(expires(Condition::CertificateExpires, one, next, now), &host, now)
 }
 

@@ -92,11 +92,11 @@ fn issuers_of_earlier_release(facts: &Facts<'_>) -> Vec<Finding> {
             Condition::IssuersInBackups,
             format!(
                 "The state has the issuers of {hosts}. A backup or any member's disk, \
-                 together with its seal, lets a thief pose as these machines."
+                 together with its seal, lets an attacker impersonate these machines."
             ),
             "Install new folders, without a restart, and keep the new kit. Clients keep their \
-             ca.pem, but those that `keystead cluster prepare` names fail from the installation on. \
-             The issuers in earlier backups stay valid until the CA has a successor.",
+             ca.pem, but those that `keystead cluster prepare` names fail from the installation \
+             on. The issuers in earlier backups stay valid until a CA rotation replaces their CA.",
         ));
     }
     // Only a machine that receives an issuer of its own takes its earlier ones out of the state.
@@ -142,9 +142,9 @@ fn operator_expires(operator: &OperatorExpiry, now: UnixMillis) -> Option<Findin
     let tense = if end < now { "expired at" } else { "is valid until" };
     let cause = format!("The last known certificate of operator {name} {tense} {end}.");
     let next = if operator.is_from_kit {
-        "While renewal is on, `keystead health` with the unexpired profile renews it, until its \
-         CA ends. Otherwise write a new profile, and use that from now on. \
-         If the operator has left, exclude the name."
+        "While renewal is on, `keystead health` with the unexpired profile renews it, until its CA \
+         expires. Otherwise write a new profile, and use that from now on. If the operator has \
+         left, exclude the name."
     } else {
         "Issue a new certificate, and use it once. If the operator has left, exclude the name."
     };
@@ -187,17 +187,17 @@ fn kit_ca_expires(facts: &Facts<'_>) -> Option<Finding> {
     let (step, next) = if has_successor {
         (
             "use",
-            "Once all clients and profiles have the new ca.pem, let the successor sign. Then keep \
-             the new kit as recovery-kit.txt, also outside the site: older kits end with their CA.",
+            "Once all clients and profiles have the new ca.pem, let the new CA sign. Then keep the \
+             new kit as recovery-kit.txt, also outside the site: older kits expire with their CA.",
         )
     } else {
         (
             "add",
-            "Add successors, keep the new kit as recovery-kit.txt, and give its ca.pem to all \
+            "Add new CAs, keep the new kit as recovery-kit.txt, and give its ca.pem to all \
              clients and profiles. Restart the gateways and other clients that read it only once.",
         )
     };
-    let cause = format!("A CA of the recovery kit ends at {end}, and so do its certificates.");
+    let cause = format!("A CA of the recovery kit expires at {end}, and so do its certificates.");
     let finding = Finding::new(Condition::KitCaExpires, cause, next).with_deadline(end, now);
     let hosts = member_names(facts);
     let (purpose, option) = (format!("successor-{step}"), format!(" --successor {step}"));
