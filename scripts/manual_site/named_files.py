@@ -23,6 +23,9 @@ NAMED = re.compile(
     r"|\w[\w./-]*\.(?:rs|proto))"
     r"(?![\w/*{<-]|\.\w)"
 )
+# These pages are maps of the source, so each path in them is ours, also that of a folder.
+MAPS = re.compile(r"contributing/architecture\.md|crates/.*/README\.md")
+FOLDER = re.compile(r"`([a-z][\w-]*(?:/[\w-]+)+|[a-z][\w-]*(?=/…?`))/?…?`")
 LINK_ADDRESS = re.compile(r"\]\([^)\s]+\)")
 # A name with a placeholder, or a file of Google's.
 NOT_OURS = re.compile(r"/[A-Z]{4,}[/.](?!md)|^google/")
@@ -57,6 +60,8 @@ def missing_files(root: Path) -> Iterator[str]:
         place = file.relative_to(root).as_posix()
         if place == CHANGELOG:
             continue
-        for name in sorted(set(NAMED.findall(prose_of(file))) - endings):
+        prose = prose_of(file)
+        folders = FOLDER.findall(prose) if MAPS.fullmatch(place) else []
+        for name in sorted({*NAMED.findall(prose), *folders} - endings):
             if not NOT_OURS.search(name):
                 yield f"{place}: {name}: there is no such file"

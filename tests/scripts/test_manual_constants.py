@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from manual_site.check_constants import FOLDER, mistakes
+from manual_site.check_constants import FOLDER, LIMITS, mistakes
 
 from .test_manual_site import write
 
@@ -28,6 +28,7 @@ fn burst() -> u32 { 1_500 }
 def root(tmp_path):
     files = {
         SOURCE: RUST,
+        LIMITS: "HTTP/2 and S3 answer with HTTP 431.",
         "crates/base/types/src/time.rs": "pub const DAY_MS: u64 = 86_400_000;",
         "crates/base/other/src/lib.rs": "const DAY_MS: u64 = 1;",
         DOCS / "reference/settings.md": "| `keys.erase` | `ERASE` | duration | `90s` |  | time |",
@@ -89,3 +90,10 @@ def test_a_changed_constant_is_reported_with_its_place_and_value(root):
 def test_a_passage_that_cannot_be_checked_is_a_mistake(root, passage, expected):
     [mistake] = check(root, passage, "up to 10")
     assert expected in mistake
+
+
+def test_each_number_on_the_page_of_limits_needs_a_passage(root):
+    passage = "{core/keys/limits.rs MAX_TAGS} tags and 7"
+    write(root, {LIMITS: "10 tags and 7 aliases", FOLDER / "limits.txt": f"[{LIMITS}]\n{passage}"})
+    [mistake] = mistakes(root, [])
+    assert "ties 7 to the code" in mistake
