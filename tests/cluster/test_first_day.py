@@ -141,11 +141,10 @@ def test_a_key_file_in_another_form(site):
     path = site.folder / "tls.key"
     key = serialization.load_pem_private_key(path.read_bytes(), None)
     password = serialization.BestAvailableEncryption(b"password")
-    clear = serialization.NoEncryption()
     for words, content in (
         ("encrypted", key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, password)),
         ("encrypted", key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, password)),
-        ("binary format", key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, clear)),
+        ("binary format", key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, password)),
         ("a certificate, but no private key", site.authority.pem),
     ):
         path.write_bytes(content)

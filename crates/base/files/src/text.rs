@@ -46,6 +46,27 @@ pub fn decode(mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// For a parser's error at the byte `position`: names a character of that line that only looks like a
+/// space or a quotation mark. Returns an empty text if there is none, and else a clause to append.
+pub fn remark_on_lookalike(text: &str, position: usize) -> String {
+    let before = text.get(..position).unwrap_or_default();
+    let line_start = before.rfind('\n').map_or(0, |line_break| line_break + 1);
+    let line = text[line_start..].split(['\n', '#']).next().unwrap_or_default();
+    let remark = |(column, character): (usize, char)| {
+        let (name, advice) = match character {
+            '\u{a0}' | '\u{202f}' => ("a no-break space", "type an ordinary space"),
+            '\u{2000}'..='\u{200a}' | '\u{3000}' => ("a special space", "type an ordinary space"),
+            '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
+                ("an invisible character", "delete it")
+            }
+            '\u{2018}'..='\u{201f}' => ("a curly quotation mark", "type a straight one"),
+            _ => return None,
+        };
+        Some(format!("; column {column} has {name} (U+{:04X}): {advice}", u32::from(character)))
+    };
+    (1..).zip(line.chars()).find_map(remark).unwrap_or_default()
+}
+
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
     let (pairs, rest) = bytes.as_chunks();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();

@@ -32,8 +32,8 @@ pub enum TlsError {
     #[error("{path} holds a certificate, but no private key; name the file of the key")]
     CertificateAsKey { path: PathBuf },
     #[error(
-        "{path} is in a binary format (DER or PKCS#12), and not PEM; convert it with `openssl x509`, \
-        `openssl pkey` or `openssl pkcs12 -nodes`"
+        "{path} is in a binary format, but is neither one certificate nor an unencrypted key in DER; \
+        convert it with `openssl pkcs12 -nodes`, `openssl pkcs7 -print_certs` or `openssl pkey`"
     )]
     BinaryFormat { path: PathBuf },
     /// The key has an unsupported type, or does not match the certificate.

@@ -18,12 +18,13 @@ pub(crate) fn read_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
         cause: explain_denial(path, cause),
     })?;
     let bytes = Zeroizing::new(bytes);
+    let text = Zeroizing::new(normalise(&bytes));
     // DER begins with the tag of a sequence, and is hardly ever valid UTF-8.
     let looks_like_der = bytes.starts_with(&[0x30]) && std::str::from_utf8(&bytes).is_err();
-    if looks_like_der && !contains(&bytes, "-----BEGIN") {
+    if looks_like_der && !contains(&text, "-----BEGIN") {
         return Err(TlsError::BinaryFormat { path: path.to_owned() });
     }
-    Ok(Zeroizing::new(normalise(&bytes)))
+    Ok(text)
 }
 
 pub(crate) fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {

@@ -54,7 +54,7 @@ fn tls_with_ca_bundle() -> Option<TlsContext> {
 }
 
 fn read_ca_bundle(path: &Path) -> Result<TlsContext, Box<dyn Error>> {
-    let pem = keystead_files::text::read_raw(path)?;
+    let pem = keystead_net::pem::normalise(&keystead_files::text::read_bytes(path)?);
     // The SDK panics on a certificate that it cannot parse.
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {

@@ -64,7 +64,9 @@ impl ModuleFile {
         // The parser's whole error quotes a line, and the file may be another one, with secrets.
         let table: FileTable = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            anyhow!("line {}: {}", before.split('\n').count(), without_values(error.message()))
+            let line = before.split('\n').count();
+            let remark = keystead_files::text::remark_on_lookalike(text, before.len());
+            anyhow!("line {line}: {}{remark}", without_values(error.message()))
         })?;
         check_key_count(table.keys.len())?;
         let mut keys = Vec::new();

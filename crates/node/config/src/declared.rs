@@ -16,7 +16,12 @@ use crate::read::parse_duration;
 pub fn read(path: &Path) -> Result<DeclaredState> {
     let failed = || format!("read what {} declares", path.display());
     let text = keystead_files::text::read(path).with_context(failed)?;
-    let file: File = toml::from_str(&text).with_context(failed)?;
+    let file = toml::from_str::<File>(&text).map_err(|error| {
+        let position = error.span().unwrap_or_default().start;
+        let remark = keystead_files::text::remark_on_lookalike(&text, position);
+        anyhow::anyhow!("{}{remark}", error.to_string().trim_end())
+    });
+    let file = file.with_context(failed)?;
     let folder = path.parent().unwrap_or(Path::new(""));
     let accounts = file.accounts.into_iter().map(|account| account.into_declared(folder));
     Ok(DeclaredState { accounts: accounts.collect::<Result<_>>().with_context(failed)? })

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
+use keystead_files::text::remark_on_lookalike;
 use toml::{Table, Value};
 
 use crate::settings::{Setting, Type, full_name};
@@ -140,7 +141,8 @@ pub fn parse_toml(text: &str) -> Result<Table> {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.split('\n').count();
         let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
-        anyhow!("TOML parse error at line {line}, column {column}: {}", error.message())
+        let remark = remark_on_lookalike(text, before.len());
+        anyhow!("TOML parse error at line {line}, column {column}: {}{remark}", error.message())
     })
 }
 

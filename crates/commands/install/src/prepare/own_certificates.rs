@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use keystead_net::client_certificate::read_ca_certificates;
-use keystead_net::tls;
+use keystead_net::{pem, tls};
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -37,9 +35,8 @@ impl OwnCertificates {
                 directory.display()
             );
             let loaded = tls::load_certified_key(&certificate, &key, &tls::provider())?;
-            // A key from a PFX file can have its name in another encoding before the PEM section.
             let key = keystead_files::text::read_bytes(&key).map(Zeroizing::new)?;
-            let key = Secret(String::from_utf8_lossy(&key).into_owned());
+            let key = Secret(String::from_utf8(pem::normalise(&key))?);
             by_host.insert(host.clone(), Identity { certificate: to_pem(&loaded.cert), key });
         }
         Ok(Self { ca, by_host })
@@ -60,14 +57,5 @@ pub fn read_ca(file: &Path) -> Result<String> {
 }
 
 fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
-    let mut text = String::new();
-    for certificate in certificates {
-        text.push_str("-----BEGIN CERTIFICATE-----\n");
-        for line in certificate.chunks(48) {
-            STANDARD.encode_string(line, &mut text);
-            text.push('\n');
-        }
-        text.push_str("-----END CERTIFICATE-----\n");
-    }
-    text
+    certificates.iter().map(|certificate| pem::encode("CERTIFICATE", certificate)).collect()
 }

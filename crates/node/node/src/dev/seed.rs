@@ -93,7 +93,8 @@ impl Seed {
             // Report only the line number. The full error quotes the line, which may hold key
             // material.
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            anyhow!("line {}: {}", before.split('\n').count(), error.message())
+            let remark = keystead_files::text::remark_on_lookalike(text, before.len());
+            anyhow!("line {}: {}{remark}", before.split('\n').count(), error.message())
         })
     }
 

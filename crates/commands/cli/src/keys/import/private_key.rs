@@ -18,7 +18,8 @@ pub(super) fn pkcs8_from_text(content: &[u8], name: &str) -> Result<Zeroizing<Ve
             "WARNING: {name} has several private keys, and only one is read. Keep the others."
         ));
     }
-    if let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(&bytes) {
+    let pem = Zeroizing::new(keystead_net::pem::normalise(&bytes));
+    if let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(&pem) {
         return Ok(Zeroizing::new(key.secret_pkcs8_der().to_vec()));
     }
     let file = shell_word(name);
