@@ -14,6 +14,9 @@ use keystead_files::redact::redact_text;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
+use crate::layout::{self, Column};
+use crate::screen::{self, Tone};
+
 /// How results are shown.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
@@ -215,28 +218,42 @@ pub fn print_object(json: bool, value: &Value) -> Result<()> {
         Value::Object(members) if !json => {
             let width = members.keys().map(String::len).max().unwrap_or_default();
             members.iter().try_for_each(|(name, value)| {
-                print_line(&format!("{name:width$}  {}", format_member(name, value)))
+                let text = format_member(name, value);
+                print_state(&format!("{name:width$}  "), &text, Tone::of(name, &text), "")
             })
         }
         other => print_json(other),
     }
 }
 
-/// Prints rows as a table with aligned columns.
+/// Prints rows as a table with aligned columns. At a terminal, the table fits its width.
 pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
-    let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];
-    cells.extend(rows.iter().map(|row| {
-        columns.iter().map(|name| format_member(name, &row[*name])).collect::<Vec<_>>()
+    print_wide_table(columns, &[], rows)
+}
+
+/// Like [`print_table`]. A terminal that is too narrow goes without the `optional` columns, of which
+/// the first is the least needed.
+pub fn print_wide_table(columns: &[&str], optional: &[&str], rows: &[Value]) -> Result<()> {
+    let columns = Vec::from_iter(columns.iter().map(|name| Column {
+        name: escape_controls(name),
+        cells: rows.iter().map(|row| format_member(name, &row[*name])).collect(),
     }));
-    let widths: Vec<usize> = (0..columns.len())
-        .map(|at| cells.iter().map(|row| row[at].chars().count()).max().unwrap_or_default())
-        .collect();
-    for row in cells {
-        let padded: Vec<String> =
-            row.iter().zip(&widths).map(|(text, width)| format!("{text:width$}")).collect();
-        print_line(padded.join("  ").trim_end())?;
+    match screen::width().filter(|_| !wants_json() && !rows.is_empty()) {
+        None => layout::aligned(&columns).iter().try_for_each(|line| print_line(line)),
+        // The cells are escaped, so the only control characters are those of our colours.
+        Some(width) => layout::fitted(columns, optional, width)
+            .iter()
+            .try_for_each(|line| Ok(writeln!(std::io::stdout(), "{line}")?)),
     }
-    Ok(())
+}
+
+/// Prints one line, in which a terminal shows `state` in the colour of its tone.
+pub fn print_state(before: &str, state: &str, tone: Option<Tone>, after: &str) -> Result<()> {
+    let [before, state, after] = [before, state, after].map(escape_controls);
+    if wants_json() {
+        return print_line(&format!("{before}{state}{after}"));
+    }
+    Ok(writeln!(std::io::stdout(), "{before}{}{after}", screen::paint(&state, tone))?)
 }
 
 /// Prints rows for a spreadsheet, which takes none of the cells for a formula.

@@ -1,7 +1,7 @@
 //! Talks to the operator: reads passphrases and shares, asks for confirmation, prints warnings.
 
 use std::fmt::Display;
-use std::io::{BufRead, IsTerminal, Read, stdin};
+use std::io::{BufRead, IsTerminal, Read, stderr, stdin};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_crypto::seal::passphrase::without_mark;
@@ -17,6 +17,13 @@ const MAX_SECRET_INPUT_MIB: u64 = 64;
 pub fn eprint_line(text: &str) {
     // If standard error is closed, the failure cannot be reported.
     let _ = write_to_stderr(&format!("{text}\n"));
+}
+
+/// Tells a person what a command without output has done. A script has the exit status.
+pub fn tell_at_terminal(text: &str) {
+    if stderr().is_terminal() {
+        eprint_line(&escape_controls(text));
+    }
 }
 
 pub fn warn(warnings: impl IntoIterator<Item: Display>) {
