@@ -145,6 +145,8 @@ def use_keys(shell):
     shell.write("material.key", os.urandom(32))
     (shell.folder / "invoices").mkdir()
     shell.run("key create", "key list", "key import", "key rotate")
+    shell.run("key alias add", "key alias list", "key alias move", "key alias remove")
+    shell.run("key tag add", "key tag list", "key tag remove")
     shell.run("key encrypt", "key decrypt", "key sign", "key verify", "key public-key", "encrypt")
     (shell.folder / "report.pdf").unlink()
     shell.run("decrypt", "key get-policy", "key check-policy", "key put-policy", "key disable")
@@ -156,11 +158,13 @@ def use_keys(shell):
 
 
 def give_access(shell):
-    group = '[[account.group]]\nname = "finance"'
+    group = '[[account.group]]\nname = "sales"'
     shell.write("access.toml", f'[[account]]\nid = "{NEW_ACCOUNT}"\n{group}')
     shell.run("access apply --file access.toml --plan")
     shell.confirm("access apply")
-    shell.run("app create", "user create", "user list", "key disallow", "key allow")
+    shell.run("user whoami", "user group create", "app create", "app list", "user create")
+    shell.run("user list", "key disallow", "key allow")
+    shell.run("user group add", "user group list", "user group remove")
     shell.run("access who-can", "access explain", "access unused", "credentials list")
     shell.samples["AKIAIOSFODNN7EXAMPLE"] = ACCESS_KEY_ID.search(shell.run("access-key list"))[0]
     shell.prepare(". ./billing.env && keystead key encrypt alias/billing <password.txt")
@@ -253,7 +257,7 @@ def take_access_away(shell):
     shell.confirm("access-key delete")
     [second] = set(ACCESS_KEY_ID.findall((shell.folder / "billing-new.env").read_text()))
     shell.samples["AKIAIOSFODNN7EXAMPLE"] = second
-    shell.confirm("credentials revoke", "user delete")
+    shell.confirm("credentials revoke", "user delete", "user group delete")
     shell.run("account suspend", "account list", "account resume")
 
 

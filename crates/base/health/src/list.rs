@@ -208,7 +208,7 @@ conditions! {
     AuditLimitNears: Warning, Member, "docs/audit/audit-storage.md#warnings-before-space-runs-out",
         "KeysteadAuditNearLimit";
     /// The node may not drop audit records when its disk is full.
-    DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#the-floor-of-free-space";
+    DropForSpaceOff: Advice, Member, "docs/audit/audit-storage.md#minimum-free-space";
 
     // What a recovery has left.
 

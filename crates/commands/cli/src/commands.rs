@@ -42,7 +42,7 @@ pub enum Command {
     Migrate(keystead_migrate::MigrateArguments),
     /// Give an application its own key, and a credential for only that key.
     App(access::app::AppArguments),
-    /// Create, list and delete users.
+    /// Manage users and groups, and show who you are.
     User(access::user::UserArguments),
     /// List, create, deactivate and delete access keys.
     AccessKey(access::access_key::AccessKeyArguments),

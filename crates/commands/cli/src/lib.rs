@@ -19,7 +19,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches};
 use keystead_admin_api::client::AdminClientError;
-use keystead_aws_client::{ServiceError, UnfinishedChange, error_code};
+use keystead_aws_client::{ServiceError, UnfinishedChange};
 use keystead_config::{FipsSettings, outbound_proxy_from_env};
 use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
@@ -59,7 +59,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     keystead_files::redact::register_secret_arguments();
     build_info::set_commit(commit);
     keystead_aws_client::show_warnings_with(logging::show_warning);
-    let (command, alias_tip) = parse_arguments(commit);
+    let command = parse_arguments(commit);
     let runtime = Builder::new_multi_thread().event_interval(EVENT_INTERVAL).enable_all().build();
     let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
@@ -82,18 +82,11 @@ pub fn run(commit: &'static str) -> ExitCode {
         serve::dev::remove_demo_directory(directory);
     }
     logging::flush();
-    result.unwrap_or_else(|error| {
-        let status = report_error(&error, failed);
-        let is_unknown_key =
-            matches!(error_code(&error), Some("NotFoundException" | "InvalidArnException"));
-        alias_tip.filter(|_| is_unknown_key).inspect(|tip| eprint_line(tip));
-        status
-    })
+    result.unwrap_or_else(|error| report_error(&error, failed))
 }
 
-/// Parses the command line, or exits with the help, the version or an error. Also returns the advice
-/// for the case that a key is not found.
-fn parse_arguments(commit: &str) -> (Command, Option<String>) {
+/// Parses the command line, or exits with the help, the version or an error.
+fn parse_arguments(commit: &str) -> Command {
     let module = fips::module().map(|module| format!(" with {module}")).unwrap_or_default();
     let version: &str = format!("{VERSION} (commit {commit}){module}").leak();
     let words = Vec::from_iter(std::env::args_os());
@@ -103,7 +96,7 @@ fn parse_arguments(commit: &str) -> (Command, Option<String>) {
             let _ = output::print_line(page.trim_end());
             std::process::exit(0)
         }
-        Ok(Request::Run { matches, wants_json, alias_tip }) => {
+        Ok(Request::Run { matches, wants_json }) => {
             if command_line::changes::is_unconfirmed_change(&matches) {
                 profile_conflict::expect_change();
             }
@@ -111,7 +104,7 @@ fn parse_arguments(commit: &str) -> (Command, Option<String>) {
                 output::print_results_as_json();
             }
             match Arguments::from_arg_matches(&matches) {
-                Ok(arguments) => (arguments.command, alias_tip),
+                Ok(arguments) => arguments.command,
                 Err(error) => exit_with_clap_error(&error, "", &words),
             }
         }

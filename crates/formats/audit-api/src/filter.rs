@@ -14,6 +14,9 @@ pub struct Filter {
     pub account: Option<String>,
     /// The id or ARN of a key, or an alias.
     pub key: Option<String>,
+    /// The name of a resource that counts like `key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_resource: Option<String>,
     /// If it is the name of a known person, it finds that person, and no session that only has the name.
     pub principal: Option<String>,
     /// Whether `principal` finds no person if a user or a role has that name.
@@ -114,6 +117,7 @@ impl Filter {
             Vec::from_iter(values.iter().map(|v| Term(field, v.clone())))
         };
         let mut keys = Vec::from_iter(self.key.clone());
+        keys.extend(self.other_resource.clone());
         keys.extend(alias_targets);
         let ids = [Field::EventId, Field::RequestId].map(|field| terms(field, self.id.as_slice()));
         let mut access_keys = [self.access_key_id.as_slice(), &self.access_key_ids].concat();

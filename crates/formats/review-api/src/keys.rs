@@ -80,6 +80,15 @@ crate::messages! {
         pub gaps: Vec<String>,
     }
 
+    pub struct ListKeyAliases {
+        pub key_ids: Vec<String>,
+    }
+
+    pub struct KeyAliases {
+        /// The present aliases of the account's own keys, by key id. Empty without kms:ListAliases.
+        pub aliases: std::collections::BTreeMap<String, Vec<String>>,
+    }
+
     pub struct GetKeyDetails {
         /// An id, an ARN or an alias.
         pub key_id: String,

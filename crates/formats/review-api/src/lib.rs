@@ -37,6 +37,7 @@ json_operations! {
     GetCaller -> Caller: Read;
     SearchKeys -> KeyPage: Read;
     GetKeyDetails -> FoundKey: Read;
+    ListKeyAliases -> KeyAliases: Read;
     ListKeyAccess -> KeyAccess: LongRead;
     ListKeyUsePolicies -> KeyUsePolicies: Read;
     ExplainAccess -> Explanation: LongRead;

@@ -1,5 +1,6 @@
 //! Typed calls of KMS, with the messages that `keystead-api` generates from the protos.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use anyhow::{Context, Result, anyhow};
@@ -151,6 +152,18 @@ pub trait Kms: Sync {
                 self.send(&ListAliasesRequest { marker, ..Default::default() }).await?.message;
             Ok((page.aliases, page.next_marker))
         })
+    }
+
+    /// Returns the names of all aliases, by the ids of their keys.
+    fn aliases_by_key(&self) -> impl Future<Output = Result<BTreeMap<String, Vec<String>>>> + Send {
+        async {
+            let mut aliases = BTreeMap::<String, Vec<String>>::new();
+            for alias in self.list_aliases().await? {
+                let target = alias.target_key_id().to_owned();
+                aliases.entry(target).or_default().push(alias.alias_name().to_owned());
+            }
+            Ok(aliases)
+        }
     }
 }
 

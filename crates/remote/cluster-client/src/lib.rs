@@ -5,6 +5,7 @@
 mod backend;
 mod iam;
 pub mod inventory;
+pub mod key_name;
 pub mod key_users;
 mod kms;
 mod new_key;

@@ -7,8 +7,8 @@ use keystead_types::AliasName;
 use serde_json::{Value, json};
 
 use crate::backend::Backend;
-use crate::key_users;
 use crate::words::command;
+use crate::{key_name, key_users};
 
 pub struct NewKey {
     pub spec: String,
@@ -25,8 +25,7 @@ pub struct NewKey {
 
 impl NewKey {
     pub fn alias_name(&self) -> Option<String> {
-        let alias = self.alias.as_ref()?;
-        Some(format!("alias/{}", alias.strip_prefix("alias/").unwrap_or(alias)))
+        self.alias.as_deref().map(key_name::with_alias_prefix)
     }
 
     /// Returns the input of CreateKey. Only key users need the caller's `account`.

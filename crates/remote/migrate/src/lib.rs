@@ -24,6 +24,7 @@ use http::Uri;
 use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::transport::is_of_aws;
 use keystead_aws_client::{Client, error_code};
+use keystead_cluster_client::key_name;
 use keystead_terminal::output::{print_escaped, print_line};
 use keystead_terminal::prompt::{self, confirm};
 use keystead_terminal::{ProfileArguments, profile_conflict};
@@ -77,7 +78,7 @@ pub struct MigrateArguments {
     #[arg(long, value_name = "FILE", requires = "from_kmip", conflicts_with = "from")]
     kmip_ca: Option<PathBuf>,
     /// KMS key that gets those objects, such as the alias/kmip/NAME of `keystead kmip enrol`.
-    #[arg(long, value_name = "KEY", requires = "from_kmip", conflicts_with = "from")]
+    #[arg(long, value_name = "KEY", requires = "from_kmip", conflicts_with = "from", value_parser = key_name::parse)]
     to_key: Option<String>,
     /// Region of the old service; default: that in the name of an AWS endpoint, else AWS_REGION.
     #[arg(long, value_name = "REGION")]

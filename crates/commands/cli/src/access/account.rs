@@ -7,7 +7,7 @@ use keystead_admin_api::proto;
 use keystead_region::accounts::{NewAccount, lost_root_key_advice};
 use keystead_terminal::output::{self, print_json_result, print_line, print_result};
 use keystead_terminal::profile_conflict;
-use keystead_terminal::prompt::eprint_line;
+use keystead_terminal::prompt::{eprint_line, tell_at_terminal};
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 
@@ -70,6 +70,7 @@ impl RevokeSessionsArguments {
         let request = proto::RevokeSessionsRequest { region, account, of, reached_too: chained };
         let answer = self.node.connect().await?.api().revoke_sessions(request).await;
         let proto::RevokeSessionsResponse { reached, still_working } = answer.into_message()?;
+        tell_at_terminal("The sessions that were issued so far are revoked.");
         revocation_notice::after_sessions(&still_working);
         let (revoked, valid) = if chained { (&*reached, &[][..]) } else { (&[][..], &*reached) };
         print_json_result(&json!({
@@ -97,6 +98,7 @@ impl AccountArguments {
         let request = proto::SetAccountSuspendedRequest { region, account, suspended };
         self.node.connect().await?.api().set_account_suspended(request).await.into_message()?;
         let account = self.account.to_string();
+        tell_at_terminal(&format!("Account {account} is {}.", format_status(suspended)));
         print_json_result(&json!({ "AccountId": account, "Status": format_status(suspended) }))
     }
 }

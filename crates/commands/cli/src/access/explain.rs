@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
+use keystead_cluster_client::key_name;
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::AccountId;
@@ -32,11 +33,11 @@ pub(crate) struct OutputArguments {
 /// Arguments that say what is asked.
 #[derive(Args)]
 struct RequestArguments {
-    /// Action, such as kms:Encrypt.
+    /// Action, such as Encrypt or kms:Encrypt.
     #[arg(long)]
     action: String,
     /// Key id or ARN, or alias name or ARN.
-    #[arg(long = "key", alias = "key-id", value_name = "KEY")]
+    #[arg(long = "key", alias = "key-id", value_name = "KEY", value_parser = key_name::parse)]
     key_id: String,
     /// Account of the key or alias, if you do not give its ARN.
     #[arg(long, value_name = "ID")]
@@ -52,7 +53,7 @@ struct RequestArguments {
 pub struct ExplainArguments {
     #[command(flatten)]
     node: NodeArguments,
-    /// ARN of a root, a user, a role or a session.
+    /// `root`, user/NAME or role/NAME in the account of the key; or the ARN of any of these or of a session.
     #[arg(long, value_name = "PRINCIPAL")]
     principal: String,
     #[command(flatten)]
@@ -217,7 +218,10 @@ impl RequestArguments {
     fn into_proto(self) -> proto::Supposition {
         let context = self.context.into_iter();
         proto::Supposition {
-            action: self.action,
+            action: match self.action.contains(':') {
+                true => self.action,
+                false => format!("kms:{}", self.action),
+            },
             key: self.key_id,
             account: self.account.map(|account| account.to_string()).unwrap_or_default(),
             context: context.map(|(key, value)| proto::ConditionValue { key, value }).collect(),

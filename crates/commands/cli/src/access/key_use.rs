@@ -6,6 +6,7 @@ use clap::Args;
 pub use keystead_access_changes::key_use::Direction;
 use keystead_access_changes::key_use::{KeyUse, Report};
 use keystead_aws_client::Client;
+use keystead_cluster_client::key_name;
 use keystead_review_api::{Holder, HolderKind};
 use keystead_terminal::output::{escape_controls, print_escaped, print_object};
 use keystead_terminal::prompt::warn;
@@ -16,7 +17,7 @@ use super::narrator::StandardError;
 #[derive(Args)]
 pub struct KeyUseArguments {
     /// Key id, ARN or alias.
-    #[arg(value_name = "KEY")]
+    #[arg(value_name = "KEY", value_parser = key_name::parse)]
     key: String,
     #[command(flatten)]
     identity: IdentityArguments,

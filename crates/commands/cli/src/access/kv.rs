@@ -6,7 +6,7 @@ use keystead_access_changes::key_permissions::KeyPermissions;
 use keystead_access_changes::setup::Setup;
 use keystead_aws_client::transport::base_url;
 use keystead_aws_client::{Client, error_code, json_string_field};
-use keystead_cluster_client::stored_keys as api;
+use keystead_cluster_client::{key_name, stored_keys as api};
 use keystead_crypto::bearer_token;
 use keystead_review_api::stored_keys::{CheckKvMount, CreateKvMount};
 use keystead_stored_keys::action;
@@ -38,7 +38,7 @@ struct EnrolArguments {
     #[command(flatten)]
     user: NewUserArguments,
     /// Serve the stored keys of this existing KMS key: key id, ARN or alias.
-    #[arg(long)]
+    #[arg(long, value_parser = key_name::parse)]
     key: Option<String>,
     /// Let the user only read, which is all that MariaDB does; another user writes the keys.
     #[arg(long)]

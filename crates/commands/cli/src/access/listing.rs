@@ -10,9 +10,9 @@ use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
 
 /// In a listing, this error means that the entity was deleted after it was listed.
-const NOT_FOUND: &str = "NoSuchEntity";
+pub(super) const NOT_FOUND: &str = "NoSuchEntity";
 /// While a member is away, each question for a last use takes two seconds.
-const CONCURRENT_USERS: usize = 8;
+pub(super) const CONCURRENT_USERS: usize = 8;
 
 /// One of the lists that IAM keeps for each user.
 pub(super) struct UserList {
@@ -55,7 +55,7 @@ pub(super) async fn print_users(client: &Client, json: bool) -> Result<()> {
     let rows: Vec<_> = rows.buffered(CONCURRENT_USERS).try_collect().await?;
     let columns =
         ["UserName", "CreateDate", "AccessKeyIds", "Groups", "InlinePolicies", "AttachedPolicies"];
-    print_rows(json, &columns, rows.into_iter().flatten().collect())
+    print_rows(json, &columns, &["CreateDate"], rows.into_iter().flatten().collect())
 }
 
 async fn describe_user(client: &Client, mut row: Value, json: bool) -> Result<Option<Value>> {
@@ -89,7 +89,7 @@ pub(super) async fn print_access_keys(
     };
     let columns =
         ["UserName", "AccessKeyId", "Status", "CreateDate", "LastUsedDate", "ServiceName"];
-    print_rows(json, &columns, rows)
+    print_rows(json, &columns, &["ServiceName", "CreateDate"], rows)
 }
 
 /// Returns the access keys of the account that the caller may list. Only the root sees its own.
@@ -169,7 +169,7 @@ pub(super) async fn search_user(client: &Client, access_key_id: &str) -> Result<
     Ok(None)
 }
 
-fn mark_denied(row: &mut Value, column: &str, json: bool) {
+pub(super) fn mark_denied(row: &mut Value, column: &str, json: bool) {
     if json {
         row["Error"] = ACCESS_DENIED.into();
     } else {
@@ -177,9 +177,14 @@ fn mark_denied(row: &mut Value, column: &str, json: bool) {
     }
 }
 
-fn print_rows(json: bool, columns: &[&str], rows: Vec<Value>) -> Result<()> {
+pub(super) fn print_rows(
+    json: bool,
+    columns: &[&str],
+    optional: &[&str],
+    rows: Vec<Value>,
+) -> Result<()> {
     if json {
         return output::print_object(true, &Value::Array(rows));
     }
-    output::print_table(columns, &rows)
+    output::print_wide_table(columns, optional, &rows)
 }

@@ -3,10 +3,12 @@
 pub mod access_key;
 pub mod account;
 pub mod app;
+mod app_listing;
 pub mod apply;
 mod credential;
 pub mod credentials;
 pub mod explain;
+mod group;
 pub mod key_use;
 pub mod kmip;
 pub mod kv;
@@ -21,6 +23,7 @@ pub mod service;
 pub mod stored_key;
 pub mod token;
 pub mod user;
+mod whoami;
 
 use anyhow::Result;
 use clap::Subcommand;

@@ -6,6 +6,7 @@ use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_terminal::output::{self, print_json_result, print_line, print_result};
 use keystead_terminal::profile_conflict;
+use keystead_terminal::prompt::tell_at_terminal;
 use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 
@@ -71,6 +72,7 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
             let result = json!({ "Service": service, "AccessKeyId": access_key_id });
             let request = proto::DeleteServiceKeyRequest { region, service, access_key_id };
             at.region.connect().await?.api().delete_service_key(request).await.into_message()?;
+            tell_at_terminal("The access key is deleted.");
             revocation_notice::after_service_key(&at.service);
             print_json_result(&result)
         }
@@ -82,6 +84,7 @@ async fn set_suspended(arguments: ServiceArguments, suspended: bool) -> Result<(
     let result = json!({ "Service": service, "Status": format_status(suspended) });
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
     arguments.region.connect().await?.api().set_service_suspended(request).await.into_message()?;
+    tell_at_terminal(&format!("Service {} is {}.", arguments.service, format_status(suspended)));
     print_json_result(&result)
 }
 

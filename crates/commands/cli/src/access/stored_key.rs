@@ -3,8 +3,8 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
-use keystead_cluster_client::pager;
 use keystead_cluster_client::stored_keys as api;
+use keystead_cluster_client::{key_name, pager};
 use keystead_review_api::stored_keys::{
     DestroyStoredKey, ListStoredKeys, RestoreStoredKey, StoredKey,
 };
@@ -30,6 +30,7 @@ enum StoredKeyCommand {
     /// List the stored keys of a KMS key, with the destroyed ones that can be restored.
     List {
         /// KMS key: key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
         #[command(flatten)]
         format: FormatArguments,
@@ -49,6 +50,7 @@ enum StoredKeyCommand {
 #[derive(Args)]
 struct OneStoredKey {
     /// KMS key: key id, ARN or alias.
+    #[arg(value_parser = key_name::parse)]
     key: String,
     /// Id of the stored key, as `keystead stored-key list` shows it.
     id: String,

@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use keystead_access_changes::key_permissions::KeyPermissions;
 use keystead_access_changes::setup::{Attachment, Setup};
 use keystead_aws_client::Client;
+use keystead_cluster_client::key_name;
 use keystead_terminal::output;
 use keystead_terminal::prompt::{confirm, eprint_line};
 use keystead_types::{GroupName, UserName};
@@ -14,7 +15,7 @@ use super::credential::{CredentialArguments, CredentialOutput};
 use super::listing::{self, ACCESS_KEYS, GROUPS, INLINE_POLICIES, MANAGED_POLICIES};
 use super::narrator::StandardError;
 use super::options::{EndpointArguments, FormatArguments, NewUserArguments};
-use crate::access::revocation_notice;
+use super::{group, revocation_notice, whoami};
 
 const ADMINISTRATOR_POLICY: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
@@ -43,6 +44,11 @@ enum UserCommand {
         #[command(flatten)]
         format: FormatArguments,
     },
+    /// Show whose credentials the commands use, and at which endpoint; it needs no permission.
+    Whoami(FormatArguments),
+    /// Manage groups of users, and their members.
+    #[command(subcommand)]
+    Group(group::GroupCommand),
 }
 
 #[derive(Args)]
@@ -59,7 +65,7 @@ struct CreateArguments {
     #[arg(long = "policy-arn", value_name = "ARN")]
     policies: Vec<String>,
     /// Allow the use of this key: key id, ARN or alias; may be repeated.
-    #[arg(long = "key", value_name = "KEY")]
+    #[arg(long = "key", value_name = "KEY", value_parser = key_name::parse)]
     keys: Vec<String>,
     #[command(flatten)]
     credential: CredentialArguments,
@@ -70,6 +76,8 @@ pub async fn run(UserArguments { endpoint, command }: UserArguments) -> Result<(
     match command {
         UserCommand::Create(arguments) => create(&client, arguments).await,
         UserCommand::List(format) => listing::print_users(&client, format.is_json()).await,
+        UserCommand::Whoami(format) => whoami::print(&client, format.is_json()).await,
+        UserCommand::Group(command) => group::run(&client, command).await,
         UserCommand::Delete { name, yes, format } => {
             delete(&client, name.as_str(), yes).await?;
             revocation_notice::after_user();

@@ -1,6 +1,8 @@
 //! Arguments that several commands share. They select a node, a Region or a key.
 
 pub mod certificate_file;
+pub mod key_kind;
+mod local_nodes;
 pub mod person;
 pub mod provider;
 pub mod proxy;
@@ -11,7 +13,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_admin::AdminSocket;
 use keystead_admin_api::client::{AdminClient, AdminClientError, RemoteNode};
 use keystead_aws_client::profile_folder;
 use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
@@ -28,7 +29,7 @@ const DEFAULT_DATA_DIR: &str = "keystead-data";
 /// Arguments that name a node: one on this machine by its data folder, any by its address.
 #[derive(Args)]
 pub struct NodeArguments {
-    /// Data directory of the node; default: that of ./keystead.toml, else ./keystead-data, else that
+    /// Data directory of the node; default: one in KEYSTEAD_NODES, else that of ./keystead.toml, else ./keystead-data, else that
     /// of /etc/keystead/keystead.toml.
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     data_dir: Option<PathBuf>,
@@ -103,7 +104,13 @@ impl NodeArguments {
             "--address needs --ca, --tls-certificate and --tls-key, or a profile's folder"
         );
         let data_dir = self.data_dir()?;
-        match AdminClient::connect_local(&data_dir.join(AdminSocket::FILE_NAME)).await {
+        let listed = if is_local { Vec::new() } else { local_nodes::listed() };
+        if let [first, others @ ..] = &listed[..] {
+            local_nodes::refuse_if_another_runs(&data_dir, &listed).await?;
+            let others = if subject == Subject::Cluster { others } else { &[] };
+            return local_nodes::connect_to_any(first, others).await;
+        }
+        match local_nodes::connect(&data_dir).await {
             Err(AdminClientError::NoNode { .. }) if !self.has_local_node() => {
                 Err(AdminClientError::NotOnNode.into())
             }

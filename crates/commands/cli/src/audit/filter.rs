@@ -3,6 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use keystead_audit_api::{Filter, Search};
+use keystead_cluster_client::key_name;
 use keystead_config::parse_duration;
 use keystead_region::clock;
 use keystead_types::{AccountId, CredentialId, IpNetwork, UnixMillis};
@@ -46,7 +47,7 @@ pub struct FilterArguments {
 impl FilterArguments {
     pub fn into_filter(self) -> Filter {
         let Self {
-            key_id: key,
+            key_id: typed_key,
             principal,
             person,
             operations,
@@ -68,9 +69,13 @@ impl FilterArguments {
         let account = account.map(|account| account.to_string());
         let access_key_id =
             access_key_id.map(|id| id.parse::<CredentialId>().map_or(id, |id| id.to_string()));
+        let key = typed_key.as_deref().map(key_name::complete);
+        // A name without `alias/` also finds the records about a user or a role of that name.
+        let other_resource = typed_key.filter(|typed| Some(typed) != key.as_ref());
         let filter = Filter {
             account,
             key,
+            other_resource,
             principal,
             person,
             operations,

@@ -4,9 +4,10 @@ use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
 use keystead_review_api::credentials;
 use keystead_terminal::output::escape_controls;
-use keystead_types::{Person, UnixMillis};
+use keystead_types::{AliasArn, Person, UnixMillis};
 use serde_json::{Value, json};
 
+use super::aliases::AliasesByArn;
 use crate::arguments::person::PERSON_COLUMN;
 
 pub const COLUMNS: [&str; 6] = ["Time", "Operation", "Result", "Principal", "Resource", "EventId"];
@@ -30,11 +31,16 @@ fn result<'a>(record: &'a Record<'_>) -> &'a str {
 }
 
 /// Returns the cells of [`COLUMNS`], and then the person, if the record has one.
-pub fn cells(line: &str) -> Vec<String> {
+pub fn cells(line: &str, aliases: &AliasesByArn) -> Vec<String> {
     let record = Record::parse(line.as_bytes()).unwrap_or_default();
-    // Leave out the part of an ARN that all resources of an account share.
-    let names: Vec<_> =
-        record.resources().map(|(_, name)| name.splitn(6, ':').nth(5).unwrap_or(name)).collect();
+    // The record of a change of an alias must show to which key the alias pointed at that time.
+    let is_about_alias = record.resources().any(|(_, name)| name.parse::<AliasArn>().is_ok());
+    let names = record.resources().map(|(_, name)| match aliases.get(name) {
+        Some(alias) if !is_about_alias => alias,
+        // Leave out the part of an ARN that all resources of an account share.
+        _ => name.splitn(6, ':').nth(5).unwrap_or(name),
+    });
+    let names = Vec::from_iter(names);
     let resource =
         if names.is_empty() { record.requested_key().to_owned() } else { names.join(", ") };
     let texts = [
@@ -62,7 +68,7 @@ pub fn person_value(person: Option<&Person>, is_json: bool) -> Value {
     }
 }
 
-pub fn row(line: &str) -> Value {
+pub fn row(line: &str, aliases: &AliasesByArn) -> Value {
     let columns = COLUMNS.into_iter().chain([PERSON_COLUMN]);
-    columns.zip(cells(line)).collect()
+    columns.zip(cells(line, aliases)).collect()
 }

@@ -1,6 +1,7 @@
 //! `keystead audit`: searches, exports, verifies and proves the audit trail.
 
 mod alias_in_files;
+mod aliases;
 mod coverage;
 mod files;
 pub mod filter;

@@ -9,8 +9,10 @@ use keystead_audit_api::client::{self as client, Coverage, csv};
 use keystead_audit_api::{Filter, Search};
 use keystead_terminal::output::{self, OutputFormat, print_line};
 use keystead_terminal::prompt::{eprint_line, warn};
+use keystead_terminal::{progress, screen};
 use serde_json::json;
 
+use super::aliases::{self, AliasesByArn};
 use super::coverage::{print_gaps, require_complete};
 use super::filter::{FilterArguments, TimeArguments};
 use super::format;
@@ -87,7 +89,9 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
         Ok(())
     };
     let has_id = search.filter.id.is_some();
-    let end = client::search(&mut source.open(&files).await?, search, limit as usize, keep).await?;
+    let mut source = source.open(&files).await?;
+    let searching = client::search(&mut source, search, limit as usize, keep);
+    let end = progress::during("Searching the audit trail", searching).await?;
     match output {
         OutputFormat::Json => {
             let mut rest = json!({});
@@ -105,8 +109,13 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
             "Of the records that could be read, none matches."
         }),
         OutputFormat::Table => {
-            let rows = Vec::from_iter(lines.iter().map(|line| format::row(line)));
-            output::print_table(&columns_with_person(&format::COLUMNS, &rows), &rows)?;
+            let aliases = match screen::is_terminal() {
+                true => aliases::of_keys_in(&lines, &source).await,
+                false => AliasesByArn::new(),
+            };
+            let rows = Vec::from_iter(lines.iter().map(|line| format::row(line, &aliases)));
+            let columns = columns_with_person(&format::COLUMNS, &rows);
+            output::print_wide_table(&columns, &["EventId"], &rows)?;
         }
     }
     if end.has_more {

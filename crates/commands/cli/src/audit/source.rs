@@ -11,6 +11,7 @@ use keystead_admin_api::proto::AuditRequest;
 use keystead_audit_api::client::Transport;
 use keystead_audit_api::{Request, search_target};
 use keystead_aws_client::{Client, endpoints, error_code, settings};
+use keystead_cluster_client::{Backend, OperatorAccess};
 use keystead_install::prepared::operator_profile;
 use keystead_terminal::prompt::eprint_line;
 use serde_json::Value;
@@ -123,6 +124,21 @@ fn is_no_node(error: &anyhow::Error) -> bool {
 impl Source {
     pub async fn operator(region: &RegionArguments) -> Result<Self> {
         Ok(Self::Operator(region.connect().await?, region.region_name()))
+    }
+
+    /// Returns a way to ask about an account. AWS credentials can ask only about their own.
+    pub fn backend(&self, account: String) -> Option<Backend> {
+        match self {
+            Self::Operator(admin, region) => {
+                let admin = admin.clone();
+                let connect =
+                    Box::new(move || Box::pin(std::future::ready(Ok(admin.clone()))) as _);
+                let operator = OperatorAccess { connect, region: region.clone(), account };
+                Some(Backend { account: None, operator: Some(operator) })
+            }
+            Self::Account(client) => Some(Backend::of_client(client)),
+            Self::Files(_) => None,
+        }
     }
 }
 

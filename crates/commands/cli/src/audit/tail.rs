@@ -15,6 +15,7 @@ use keystead_terminal::output::{OutputFormat, escape_controls, print_line};
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::UnixMillis;
 
+use super::aliases::AliasesByArn;
 use super::coverage::print_gaps;
 use super::filter::{FilterArguments, parse_time};
 use super::format;
@@ -131,7 +132,9 @@ impl Tail {
         }
         match self.output {
             OutputFormat::Json => print_line(&escape_invisible(line)),
-            OutputFormat::Table => print_line(&format::cells(line).join("  ")),
+            OutputFormat::Table => {
+                print_line(&format::cells(line, &AliasesByArn::new()).join("  "))
+            }
         }
     }
 }

@@ -9,9 +9,10 @@ use keystead_audit_api::client::{KeyUsage, UsageQuery, key_usage, search};
 use keystead_audit_api::{Filter, Search};
 use keystead_audit_store::Caller;
 use keystead_aws_client::{Client, error_code};
-use keystead_cluster_client::{Backend, Kms, version_use};
+use keystead_cluster_client::{Backend, Kms, key_name, version_use};
 use keystead_review_api::GetKeyDetails;
 use keystead_terminal::output;
+use keystead_terminal::progress;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::Person;
 use serde_json::{Value, json};
@@ -30,6 +31,7 @@ const VERSION_COLUMNS: [&str; 5] = ["Version", "Retired", "Uses", "LastUsed", "P
 #[derive(Args)]
 pub struct UsageArguments {
     /// Key id, ARN or alias; the id or ARN also of a deleted key.
+    #[arg(value_parser = key_name::parse)]
     key: String,
     #[arg(long, value_name = "NAME", help = PERSON_HELP)]
     person: Option<String>,
@@ -65,7 +67,7 @@ pub async fn run(
         max_records: usize::MAX,
     };
     let (mut source, key) = (Source::Account(client.clone()), cell(&query.key));
-    let found = key_usage(&mut source, &query).await?;
+    let found = progress::during("Reading the audit trail", key_usage(&mut source, &query)).await?;
     let rows =
         Vec::from_iter(by_caller(&found).iter().map(|(caller, usage)| row(caller, usage, json)));
     if rows.is_empty() && !found.is_counted {
@@ -82,7 +84,7 @@ pub async fn run(
         found.coverage.add_to(&mut answer);
         output::print_line(&escape_invisible(&serde_json::to_string_pretty(&answer)?))?;
     } else if !rows.is_empty() {
-        output::print_table(&columns_with_person(&COLUMNS, &rows), &rows)?;
+        output::print_wide_table(&columns_with_person(&COLUMNS, &rows), &["Account"], &rows)?;
         let used = Vec::from_iter(versions.into_iter().filter(|row| row["Uses"] != 0));
         if !used.is_empty() {
             output::print_line("\nVersions in use, without encryption:")?;

@@ -9,6 +9,7 @@ use keystead_audit_api::client::{Verified, ask, coverage_since, verify_member};
 use keystead_audit_api::{Request, Status};
 use keystead_audit_store::{Adopted, Checkpoint, Finding, FindingKind, Proof, Verifier};
 use keystead_terminal::output::{self, OutputFormat, print_escaped};
+use keystead_terminal::progress;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::RequestId;
 use serde_json::{Value, json};
@@ -131,7 +132,8 @@ async fn verify_members(
     }
     let mut results = Vec::new();
     for (id, name) in &members {
-        results.extend(verify_member(source, (id, name), notes).await);
+        let verifying = verify_member(source, (id, name), notes);
+        results.extend(progress::during("Verifying the audit trail", verifying).await);
     }
     Ok(results)
 }

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
+use keystead_background::spawn_blocking;
 use keystead_backups::archive::SegmentName;
 use keystead_backups::restore_check::{self, TestOutcome, TestRestoreError};
 use keystead_backups::schedule::{SAMPLES_EXTENSION, SCRATCH_EXTENSION, end_with_node};
@@ -20,6 +21,7 @@ use keystead_lifecycle::backup::Backup;
 use keystead_server::reinterpreted_statements;
 use keystead_state_machine::View;
 use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_section};
+use keystead_terminal::progress;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::lower_hex;
 use serde_json::{Value, json};
@@ -124,7 +126,7 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Verify(arguments) if archive::is_place(&arguments.file) => {
             verify_archive(&arguments).await
         }
-        BackupCommand::Verify(arguments) => verify(&arguments),
+        BackupCommand::Verify(arguments) => verify(&arguments).await,
         BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
         BackupCommand::Restore(arguments) => restore::run(&arguments).await,
         BackupCommand::Status(arguments) => backup_status::show(arguments).await,
@@ -202,7 +204,7 @@ async fn write_parts(
 }
 
 async fn rehearse(arguments: &RehearseArguments) -> Result<()> {
-    let used = run_test_restore(arguments).await;
+    let used = progress::during("Restoring", run_test_restore(arguments)).await;
     if arguments.output == OutputFormat::Json {
         let outcome = match &used {
             Ok(_) => TestOutcome::Passed,
@@ -288,9 +290,11 @@ fn open_with_seal(
     Ok((backup, seal))
 }
 
-fn verify(arguments: &ReadBackupArguments) -> Result<()> {
+async fn verify(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
-    let (_, view, _) = backup.decrypt(std::slice::from_ref(&seal))?;
+    let reading = spawn_blocking(move || (backup.decrypt(std::slice::from_ref(&seal)), seal));
+    let (decrypted, seal) = progress::during("Reading the backup", reading).await?;
+    let (_, view, _) = decrypted?;
     output::print_object(arguments.output == OutputFormat::Json, &describe(&view, &seal))
 }
 

@@ -28,7 +28,7 @@ pub enum BreakGlassCommand {
         #[arg(value_name = "KEY")]
         locked: String,
     },
-    /// Create a new root access key for an account; replaces the older one if there are two.
+    /// Create a new root access key for an account; of two, it replaces an inactive one, else the older.
     AccountRoot {
         #[command(flatten)]
         region: RegionArguments,

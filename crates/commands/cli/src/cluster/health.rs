@@ -10,7 +10,9 @@ use keystead_admin_api::proto::HealthRequest;
 use keystead_crypto::random;
 use keystead_health::{Answer, Condition, Finding, Severity, Status};
 use keystead_terminal::output::{self, OutputFormat};
+use keystead_terminal::progress;
 use keystead_terminal::prompt::warn;
+use keystead_terminal::screen::Tone;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::arguments::ShowNodeArguments;
@@ -62,7 +64,17 @@ pub async fn run(arguments: HealthArguments) -> Result<ExitCode> {
 impl HealthArguments {
     async fn ask(&self) -> Result<Answer> {
         let check_id = self.check_now.then(random::bytes).transpose()?.map(u64::from_be_bytes);
-        let (mut client, mut answer) = self.ask_first(check_id).await?;
+        let (client, answer) = self.ask_first(check_id).await?;
+        progress::during("The members are checking", self.await_checks(client, answer, check_id))
+            .await
+    }
+
+    async fn await_checks(
+        &self,
+        mut client: AdminClient,
+        mut answer: Answer,
+        check_id: Option<u64>,
+    ) -> Result<Answer> {
         let mut delay = FIRST_POLL_DELAY;
         while !answer.checking.is_empty() {
             sleep(delay).await;
@@ -143,16 +155,37 @@ async fn ask_once(client: &mut AdminClient, check_id: Option<u64>) -> Result<Ans
 
 /// Prints a line with the status, and then a paragraph for each finding.
 pub fn print(heading: &str, answer: &Answer) -> Result<()> {
-    output::print_escaped(&format!("{heading} {}: {}", answer.status().label(), answer.summary()))?;
+    let tone = match answer.status() {
+        Status::Ok => Tone::Good,
+        Status::Warning | Status::Unknown => Tone::Doubtful,
+        Status::Critical => Tone::Bad,
+    };
+    let summary = format!(": {}", answer.summary());
+    output::print_state(
+        &format!("{heading} "),
+        answer.status().label(),
+        Some(tone),
+        summary.trim_end(),
+    )?;
     for one in &answer.not_asked {
         output::print_escaped(&format!("Could not ask {}: {}", one.member, one.reason))?;
     }
     for one in join_equal_advice(&answer.findings) {
-        let mut lines = vec![
-            String::new(),
-            format!("{} ({}): {}", one.title(), one.severity.label(), one.cause),
-        ];
-        lines.extend(one.subject.iter().map(|subject| format!("  About: {subject}")));
+        let tone = match one.severity {
+            Severity::Advice => None,
+            Severity::Warning => Some(Tone::Doubtful),
+            Severity::Critical => Some(Tone::Bad),
+        };
+        let cause = format!("): {}", one.cause);
+        output::print_line("")?;
+        output::print_state(
+            &format!("{} (", one.title()),
+            one.severity.label(),
+            tone,
+            cause.trim_end(),
+        )?;
+        let mut lines =
+            Vec::from_iter(one.subject.iter().map(|subject| format!("  About: {subject}")));
         lines.extend(one.deadline.iter().map(|deadline| format!("  Deadline: {deadline}")));
         lines.push(format!("  Next: {}", one.next));
         lines.extend(one.commands.iter().map(|it| format!("  Run {}: {}", it.on.words(), it.run)));

@@ -10,7 +10,7 @@ use keystead_audit_api::client::ask;
 use keystead_audit_api::{HandOverStep, HandedOver, Request};
 use keystead_state_machine::TRAILS_VERSION;
 use keystead_terminal::output::{escape_controls, print_json_result, print_result};
-use keystead_terminal::prompt::eprint_line;
+use keystead_terminal::prompt::{eprint_line, tell_at_terminal};
 use serde_json::json;
 
 use crate::arguments::NodeArguments;
@@ -67,6 +67,7 @@ pub async fn acknowledge_disk(node: &NodeArguments, member: String) -> Result<()
 
 /// `heir` is the member that has taken the audit trail over, if one has.
 fn print_removal(member: &str, heir: Option<&str>) -> Result<()> {
+    tell_at_terminal(&format!("{member} is no longer a member."));
     print_json_result(&json!({ "Member": member, "AuditTrailHeir": heir }))
 }
 

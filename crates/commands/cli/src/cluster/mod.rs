@@ -13,6 +13,7 @@ pub mod dual_control;
 pub mod health;
 mod init;
 pub mod member_removal;
+mod members;
 pub mod operator;
 pub mod region;
 pub mod repair;
@@ -32,19 +33,18 @@ use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_config::parse_duration;
-use keystead_health::Answer;
 use keystead_install::{ConfigArguments, install, prepare};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
 use keystead_node::remembered_seeds::all_seeds;
 use keystead_node::setup::read_join_credential;
-use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
+use keystead_terminal::output::{self, print_json_result, print_line, print_result};
+use keystead_terminal::prompt::tell_at_terminal;
 use keystead_types::AccountId;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::admission::{issue_node_cert, parse_admission};
 use self::ca_rotation::{PEERS_TO_UPDATE, await_new_ca};
-use self::status::warn_of_faults;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::recover::{lost_majority, revocations, salvage};
 
@@ -214,7 +214,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Join(arguments) => join(arguments).await,
         ClusterCommand::Status(ShowNodeArguments { node, output }) => {
-            print_status(&node, output).await
+            members::print(&node, output).await
         }
         ClusterCommand::Promote(MemberArguments { node, member }) => {
             let request = proto::PromoteRequest { region, node: member.clone() };
@@ -225,6 +225,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
                 .await
                 .into_message()
                 .map_err(|error| error.of_change("Check `keystead cluster status`."))?;
+            tell_at_terminal(&format!("{member} is a voter."));
             print_json_result(&json!({ "Member": member, "Voter": true }))
         }
         ClusterCommand::Remove { target: MemberArguments { node, member }, force } => {
@@ -255,6 +256,7 @@ async fn transfer_leader(node: &NodeArguments, member: Option<String>) -> Result
     };
     let answer = client.api().transfer_leadership(request).await.into_message();
     answer.map_err(|error| error.of_change("Check `keystead cluster status`."))?;
+    tell_at_terminal("`keystead cluster status` shows the new leader.");
     if !output::wants_json() {
         return Ok(());
     }
@@ -293,61 +295,4 @@ async fn join(arguments: JoinArguments) -> Result<()> {
         "Region": config.region.to_string(),
         "DataDirectory": config.data_dir.display().to_string(),
     }))
-}
-
-async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
-    let request = proto::MembersRequest { region: String::new(), with_health: true };
-    let mut client = node.connect().await?;
-    let found = client.api().members(request).await.into_message()?;
-    let role = |member: &proto::Member| match (member.leader, member.voter) {
-        (true, _) => "leader",
-        (false, true) => "follower",
-        (false, false) => "learner",
-    };
-    let row = |member: &proto::Member| {
-        json!({
-            "Name": member.name,
-            "NodeId": member.node_id,
-            "Address": member.address,
-            "Role": role(member),
-            "Voter": member.voter,
-            "MatchedIndex": member.matched,
-            "Answers": member.answers,
-            "InMajority": member.in_majority,
-            "StateDigest": member.state_digest,
-            "Version": member.software,
-            "Commit": member.commit,
-            "MaxClusterVersion": member.max_cluster_version,
-        })
-    };
-    let rows: Vec<Value> = found.members.iter().map(row).collect();
-    let columns = [
-        "Name",
-        "NodeId",
-        "Address",
-        "Role",
-        "Voter",
-        "MatchedIndex",
-        "Answers",
-        "InMajority",
-        "StateDigest",
-        "Version",
-        "Commit",
-        "MaxClusterVersion",
-    ];
-    let health = Answer::decode(&found.health);
-    if shown == OutputFormat::Json {
-        let members = json!({
-            "Region": found.region,
-            "Leader": found.leader,
-            "Members": rows,
-            "Health": health.as_ref().map(Answer::to_json),
-        });
-        return output::print_object(true, &members);
-    }
-    warn_of_faults(&client.status().await?);
-    if let Some(health) = &health {
-        health::warn_of_problems(health);
-    }
-    output::print_table(&columns, &rows)
 }

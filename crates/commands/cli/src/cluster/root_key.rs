@@ -5,7 +5,9 @@ use clap::Subcommand;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_terminal::output::{self, OutputFormat, ResultInParts, print_json_result, print_line};
-use keystead_terminal::prompt::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
+use keystead_terminal::prompt::{
+    ask_new_passphrase, ask_yes_no, eprint_line, require_terminal, tell_at_terminal,
+};
 use keystead_types::UnixMillis;
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -65,6 +67,9 @@ pub async fn run(command: RootKeyCommand) -> Result<()> {
             let request = proto::RotateDomainKeyRequest { region: region.region_name() };
             let mut client = region.connect().await?;
             client.root_of_trust().rotate_domain_key(request).await.into_message()?;
+            tell_at_terminal(
+                "The domain key is rotated. `keystead root-key status` shows the rewrapping.",
+            );
             if !output::wants_json() {
                 return Ok(());
             }

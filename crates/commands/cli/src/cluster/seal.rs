@@ -15,7 +15,8 @@ use keystead_crypto::seal::shares::Share;
 use keystead_install::SecretArguments;
 use keystead_terminal::output::{self, OutputFormat, ResultInParts, print_json_result, print_line};
 use keystead_terminal::prompt::{
-    ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line, warn,
+    ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line, tell_at_terminal,
+    warn,
 };
 use serde_json::{Value, json};
 
@@ -135,6 +136,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Collect(region) => share_handover::collect(&region).await,
         SealCommand::Remove { region, seals } => {
             remove(&region, seals.clone()).await?;
+            tell_at_terminal(&format!("Removed {}.", seals.join(", ")));
             print_json_result(&json!({ "RemovedSeals": seals }))
         }
         SealCommand::Rotate { region, seal, new_seal: new, holders, yes } => {
@@ -333,7 +335,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
             .remove_seals(request.clone())
             .await
             .into_message()
-            .map_err(|error| error.of_change("Check `keystead seal list`."))
+            .map_err(|error| error.of_change("Check `keystead seal status`."))
         {
             Ok(answer) if !answer.unproven => break answer.warnings,
             Ok(_) => eprint_line(

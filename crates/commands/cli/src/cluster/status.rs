@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 use keystead_admin_api::proto::{ForkCause, OriginCause, RegionStatus, Role, StatusResponse};
-use keystead_terminal::output::{self, OutputFormat};
+use keystead_terminal::output::{self, OutputFormat, format_cell};
 use keystead_terminal::prompt::eprint_line;
+use keystead_terminal::screen;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -20,8 +21,14 @@ pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
         }
         OutputFormat::Table => {
             warn_of_faults(&status);
-            let (columns, rows) = as_table(&status);
+            let (columns, mut rows) = as_table(&status);
             let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
+            if screen::is_terminal() {
+                let regions = &columns[1..];
+                rows.retain(|row| {
+                    regions.iter().any(|region| !format_cell(&row[region]).is_empty())
+                });
+            }
             output::print_table(&columns, &rows)
         }
     }

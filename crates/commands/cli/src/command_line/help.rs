@@ -20,7 +20,7 @@ const FIRST_SCREEN: Sections = &[
     ("When something is wrong", &["health", "diagnose", "unseal", "recover", "credentials"]),
 ];
 const KEY: Sections = &[
-    ("Create and find keys", &["create", "import", "list", "describe", "usage"]),
+    ("Create and find keys", &["create", "import", "list", "describe", "alias", "tag", "usage"]),
     ("Use a key", &["encrypt", "decrypt", "sign", "verify", "public-key"]),
     ("Say who may use a key", &["allow", "disallow", "get-policy", "put-policy", "check-policy"]),
     (

@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
+use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{ArgMatches, Command};
 use keystead_cluster_client::words::command as for_shell;
 
 use super::{Mistake, examples, spellings, tree};
@@ -235,27 +235,4 @@ fn corrections(error: &clap::Error, named: &tree::Named<'_>, words: &[String]) -
         [&words[..position], &replacement, &words[position + 1..]].concat()
     };
     replacements.into_iter().map(line).collect()
-}
-
-/// Returns the command line with `alias/` before the name of a key, if that name is no id, ARN or alias.
-pub(super) fn alias_tip(
-    program: &Command,
-    words: &[OsString],
-    mut matches: &ArgMatches,
-) -> Option<String> {
-    while let Some((_, inner)) = matches.subcommand() {
-        matches = inner;
-    }
-    let named = tree::find(program, words);
-    let keys = named.command.get_arguments().filter(|argument| {
-        argument.get_value_names().is_some_and(|names| names.iter().eq(["KEY"].iter()))
-    });
-    let values = keys.filter_map(|key| matches.get_raw(key.get_id().as_str())).flatten();
-    let bare =
-        values.filter_map(|value| value.to_str()).find(|value| !spellings::is_key_name(value))?;
-    let mut line =
-        Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
-    let given = line.iter_mut().skip(named.end - 1).find(|word| *word == bare)?;
-    given.insert_str(0, "alias/");
-    Some(format!("An alias begins with alias/. You probably mean:\n  {}", to_text(&line)))
 }

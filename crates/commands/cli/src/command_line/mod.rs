@@ -21,8 +21,6 @@ pub enum Request {
         matches: ArgMatches,
         /// Whether a command without formats of its own must print its result as JSON.
         wants_json: bool,
-        /// The advice for the case that a key is not found.
-        alias_tip: Option<String>,
     },
 }
 
@@ -58,11 +56,9 @@ pub fn parse(declare: &dyn Fn() -> Command, words: Vec<OsString>) -> Result<Requ
         false => tree::map_along(program, &named, &complete_one),
     };
     match program.try_get_matches_from_mut(&words) {
-        Ok(matches) => Ok(Request::Run {
-            wants_json: result_format::wants_json(&matches),
-            alias_tip: mistakes::alias_tip(&program, &words, &matches),
-            matches,
-        }),
+        Ok(matches) => {
+            Ok(Request::Run { wants_json: result_format::wants_json(&matches), matches })
+        }
         Err(error) if !error.use_stderr() => Err(Mistake { error, advice: String::new() }),
         Err(error) => Err(mistakes::explain(&complete(declare()), &words, error)),
     }

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use clap::Command;
-use keystead_types::KeyId;
+use keystead_cluster_client::key_name;
 
 use super::tree;
 
@@ -108,16 +108,11 @@ fn rename_operator_key(words: &mut [OsString]) {
     let word = words[position].to_string_lossy();
     let next = words.get(position + 1).map(|next| next.to_string_lossy()).unwrap_or_default();
     let value = word.strip_prefix("--key=").unwrap_or(&next);
-    let is_file =
-        has("--address") && (has("--cert") || !is_key_name(value) || Path::new(value).is_file());
+    let is_file = has("--address")
+        && (has("--cert") || !key_name::is_complete(value) || Path::new(value).is_file());
     if !has("--tls-key") && (has("--key-id") || is_file) {
         let mut renamed = OsString::from("--tls-key");
         renamed.push(OsStr::from_bytes(&words[position].as_bytes()["--key".len()..]));
         words[position] = renamed;
     }
-}
-
-/// Whether a text is the id, the ARN or an alias of a key.
-pub(super) fn is_key_name(text: &str) -> bool {
-    text.starts_with("alias/") || text.starts_with("arn:") || text.parse::<KeyId>().is_ok()
 }

@@ -7,18 +7,14 @@ use clap::Args;
 use keystead_aws_client::{Client, may_be_done};
 use keystead_cluster_client::{Backend, Kms, NewKey};
 
+use super::tag::parse_tag;
 use super::{policy, print_reply};
+use crate::arguments::key_kind::KeyKindArguments;
 
 #[derive(Args)]
 pub(super) struct CreateArguments {
-    /// Key spec: SYMMETRIC_DEFAULT, RSA_4096, ECC_NIST_P256, HMAC_256, ML_DSA_65, ML_KEM_768
-    /// and others.
-    #[arg(long, default_value = "SYMMETRIC_DEFAULT")]
-    spec: String,
-    /// Key usage: ENCRYPT_DECRYPT (default for symmetric keys), SIGN_VERIFY,
-    /// GENERATE_VERIFY_MAC, KEY_AGREEMENT or ENCAPSULATE_DECAPSULATE.
-    #[arg(long)]
-    usage: Option<String>,
+    #[command(flatten)]
+    kind: KeyKindArguments,
     /// Description of the key.
     #[arg(long, default_value = "")]
     description: String,
@@ -44,7 +40,8 @@ pub(super) struct CreateArguments {
 
 impl CreateArguments {
     fn into_key(self) -> Result<NewKey> {
-        let Self { spec, usage, description, alias, tags, users, origin, .. } = self;
+        let Self { kind, description, alias, tags, users, origin, .. } = self;
+        let (spec, usage) = kind.into_spec_and_usage();
         let (policy, is_multi_region) =
             (self.policy.as_deref().map(read_policy).transpose()?, self.multi_region);
         Ok(NewKey { spec, usage, description, alias, tags, policy, users, origin, is_multi_region })
@@ -77,12 +74,6 @@ pub(super) async fn run(client: &Client, json: bool, arguments: CreateArguments)
         })?;
     }
     print_reply(json, &created, id)
-}
-
-fn parse_tag(text: &str) -> Result<(String, String)> {
-    let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
-    ensure!(!text.contains(','), "a tag has no comma; repeat --tag NAME=VALUE for several");
-    Ok((name.to_owned(), value.to_owned()))
 }
 
 fn read_policy(file: &Path) -> Result<String> {

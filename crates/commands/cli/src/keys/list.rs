@@ -1,19 +1,26 @@
 //! `keystead key list`.
 
-use std::collections::BTreeMap;
-
 use anyhow::Result;
 use keystead_aws_client::{Client, error_code};
 use keystead_cluster_client::Kms;
-use keystead_terminal::output;
 use keystead_terminal::prompt::warn;
+use keystead_terminal::{output, progress};
 use serde_json::{Value, json};
 
 const ACCESS_DENIED: &str = "AccessDeniedException";
 
 pub(super) async fn run(client: &Client, json: bool) -> Result<()> {
+    let rows = progress::during("Describing the keys", describe_all(client, json)).await?;
+    if json {
+        return output::print_object(true, &Value::Array(rows));
+    }
+    let columns = ["KeyId", "KeyState", "KeySpec", "Aliases", "Description"];
+    output::print_wide_table(&columns, &["Description", "KeySpec"], &rows)
+}
+
+async fn describe_all(client: &Client, json: bool) -> Result<Vec<Value>> {
     let keys = client.list_keys().await.inspect_err(advise_if_denied)?;
-    let mut aliases = aliases_by_key(client).await?;
+    let mut aliases = client.aliases_by_key().await?;
     let mut rows = Vec::new();
     let mut denied = 0;
     for key in keys {
@@ -43,10 +50,7 @@ pub(super) async fn run(client: &Client, json: bool) -> Result<()> {
             "you may not describe {denied} of these keys, so their details are missing"
         )]);
     }
-    if json {
-        return output::print_object(true, &Value::Array(rows));
-    }
-    output::print_table(&["KeyId", "KeyState", "KeySpec", "Aliases", "Description"], &rows)
+    Ok(rows)
 }
 
 fn advise_if_denied(error: &anyhow::Error) {
@@ -56,13 +60,4 @@ fn advise_if_denied(error: &anyhow::Error) {
                with `keystead key allow KEY --user NAME --list-keys`",
         ]);
     }
-}
-
-async fn aliases_by_key(client: &Client) -> Result<BTreeMap<String, Vec<String>>> {
-    let mut aliases = BTreeMap::<String, Vec<String>>::new();
-    for alias in client.list_aliases().await? {
-        let target = alias.target_key_id().to_owned();
-        aliases.entry(target).or_default().push(alias.alias_name().to_owned());
-    }
-    Ok(aliases)
 }

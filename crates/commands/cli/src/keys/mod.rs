@@ -1,5 +1,6 @@
 //! `keystead key`: everyday key operations through the public KMS API.
 
+mod alias;
 mod create;
 mod deletion;
 pub mod erasure;
@@ -11,6 +12,7 @@ mod policy;
 mod signatures;
 mod small_data;
 mod state;
+mod tag;
 pub mod withdraw;
 
 use std::path::PathBuf;
@@ -19,7 +21,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_api::kms::RotateKeyOnDemandRequest;
 use keystead_aws_client::Client;
-use keystead_cluster_client::{Kms, Reply};
+use keystead_cluster_client::{Kms, Reply, key_name};
 use keystead_terminal::output::{self, OutputFormat};
 use keystead_terminal::prompt::warn;
 use keystead_terminal::{ProfileArguments, profile_conflict};
@@ -57,8 +59,15 @@ enum KeyCommand {
     /// Show the metadata of a key.
     Describe {
         /// Key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
     },
+    /// Add, move, remove and list aliases, which are the names of keys.
+    #[command(subcommand)]
+    Alias(alias::AliasCommand),
+    /// Add, remove and list the tags of a key.
+    #[command(subcommand)]
+    Tag(tag::TagCommand),
     /// Show who used a key, how often, when last and through which service, by the audit trail.
     Usage(usage::UsageArguments),
     /// Import key material from a file; it is wrapped before it is sent.
@@ -93,6 +102,7 @@ enum KeyCommand {
     /// Replace the key policy of a key.
     PutPolicy {
         /// Key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
         /// JSON file with the policy, or - for standard input.
         file: PathBuf,
@@ -103,6 +113,7 @@ enum KeyCommand {
     /// Fail if a key policy gives anyone new access, or may; changes nothing.
     CheckPolicy {
         /// Key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
         /// JSON file with the policy, or - for standard input.
         file: PathBuf,
@@ -118,6 +129,7 @@ enum KeyCommand {
     /// Encrypt standard input, at most 4,096 bytes, and print the ciphertext in base64; for files, see `keystead encrypt`.
     Encrypt {
         /// Key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
         /// Encryption context pair; may be repeated.
         #[arg(long = "context", value_name = "NAME=VALUE", value_parser = parse_pair)]
@@ -126,7 +138,7 @@ enum KeyCommand {
     /// Decrypt a base64 ciphertext from standard input and print the plaintext.
     Decrypt {
         /// Key id, ARN or alias; optional, since the ciphertext contains the key id.
-        #[arg(long)]
+        #[arg(long, value_parser = key_name::parse)]
         key: Option<String>,
         /// Encryption context pair; may be repeated.
         #[arg(long = "context", value_name = "NAME=VALUE", value_parser = parse_pair)]
@@ -139,6 +151,7 @@ enum KeyCommand {
     /// Print the public key of a key in PEM.
     PublicKey {
         /// Key id, ARN or alias.
+        #[arg(value_parser = key_name::parse)]
         key: String,
     },
 }
@@ -172,6 +185,8 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Describe { key } => {
             output::print_object(json, &client().await?.describe_key(&key).await?.json)
         }
+        KeyCommand::Alias(command) => alias::run(&client().await?, json, command).await,
+        KeyCommand::Tag(command) => tag::run(&client().await?, json, command).await,
         KeyCommand::Usage(arguments) => usage::run(client().await?, json, arguments).await,
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate(key) => {

@@ -10,8 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use keystead_api::kms::{self, KeyUsageType, SignRequest, SigningAlgorithmSpec, VerifyRequest};
 use keystead_aws_client::{Client, error_code};
-use keystead_cluster_client::Kms;
 use keystead_cluster_client::words::public_key_pem;
+use keystead_cluster_client::{Kms, key_name};
 use keystead_crypto::prehash::Prehash;
 use keystead_terminal::input_file::{self, named};
 use keystead_terminal::output_file::OutputFile;
@@ -28,6 +28,7 @@ const MAX_SIGNATURE_FILE_BYTES: u64 = 64 * 1024;
 #[derive(Args)]
 struct Message {
     /// Key id, ARN or alias.
+    #[arg(value_parser = key_name::parse)]
     key: String,
     /// The signed file; default: standard input.
     file: Option<PathBuf>,

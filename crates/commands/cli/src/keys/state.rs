@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use keystead_api::kms::{CancelKeyDeletionRequest, EnableKeyRequest};
 use keystead_aws_client::Client;
-use keystead_cluster_client::{Kms, stored_keys};
+use keystead_cluster_client::{Kms, key_name, stored_keys};
 use keystead_review_api::{GetKeyDetails, KeyDetails};
 use keystead_terminal::output;
 use keystead_terminal::prompt::warn;
@@ -15,10 +15,10 @@ use serde_json::json;
 #[derive(Args)]
 pub struct KeyName {
     /// Key id, ARN or alias.
-    #[arg(required_unless_present = "key_id")]
+    #[arg(required_unless_present = "key_id", value_parser = key_name::parse)]
     key: Option<String>,
     /// The same as KEY.
-    #[arg(long, alias = "key", hide = true, conflicts_with = "key")]
+    #[arg(long, alias = "key", hide = true, conflicts_with = "key", value_parser = key_name::parse)]
     key_id: Option<String>,
 }
 

@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use http::Uri;
 use keystead_aws_client::transport::is_https;
 use keystead_background::{EssentialTask, Job};
+use keystead_cluster_client::key_name;
 use keystead_config::parse_duration;
 use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, socket};
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
@@ -109,14 +110,14 @@ fn arn_region(arn: &str) -> Option<Region> {
 }
 
 fn parse_key_identifier(text: &str) -> Result<String> {
-    let key = text.trim();
+    let key = key_name::complete(text.trim());
     ensure!(
         key.parse::<KeyId>().is_ok()
             || key.parse::<AliasName>().is_ok()
-            || arn_region(key).is_some(),
+            || arn_region(&key).is_some(),
         "expected a key id, an ARN or alias/NAME"
     );
-    Ok(key.to_owned())
+    Ok(key)
 }
 
 fn parse_endpoint(text: &str) -> Result<Uri> {

@@ -126,6 +126,22 @@ fn versions(key: &Key) -> Vec<api::KeyVersion> {
     }))
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "all operations have the same signature")]
+pub(super) fn aliases(
+    reviewer: &mut Reviewer<'_>,
+    input: &api::ListKeyAliases,
+) -> Result<api::KeyAliases, Fault> {
+    if !reviewer.may_in_account(action!("kms:ListAliases"), "*") {
+        return Ok(api::KeyAliases::default());
+    }
+    let view = reviewer.view;
+    let keys = input.key_ids.iter().filter_map(|id| view.key(&id.parse().ok()?));
+    let aliases = keys.filter(|key| key.account == reviewer.account).map(|key| {
+        (key.id.to_string(), view.aliases_of_key(key.id).map(ToString::to_string).collect())
+    });
+    Ok(api::KeyAliases { aliases: aliases.collect() })
+}
+
 pub(super) fn summarise(reviewer: &Reviewer<'_>, key: &Arc<Key>) -> api::KeySummary {
     let may = |action| reviewer.may(action, key);
     let has_aliases =

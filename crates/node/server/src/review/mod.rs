@@ -280,6 +280,7 @@ fn dispatch(reviewer: &mut Reviewer<'_>, name: &str, body: &[u8]) -> Result<Answ
         api::GetKeyDetails::NAME => {
             run(reviewer, body, keys::details).map(Box::new).map(Answer::Key)
         }
+        api::ListKeyAliases::NAME => whole(run(reviewer, body, keys::aliases)),
         api::ListKeyAccess::NAME => whole(run(reviewer, body, access::list)),
         api::ListKeyUsePolicies::NAME => whole(run(reviewer, body, key_use_policies::list)),
         api::ExplainAccess::NAME => whole(run(reviewer, body, explanation::explain)),

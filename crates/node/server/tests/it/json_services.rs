@@ -42,6 +42,7 @@ fn input_for(operation: &str, key: &str) -> Value {
         "GetKeyDetails" | "ListKeyAccess" | "ListKeyUsePolicies" | "ListStoredKeys" => {
             json!({"KeyId": key})
         }
+        "ListKeyAliases" => json!({"KeyIds": [key.rsplit('/').next()]}),
         "ExplainAccess" => json!({"KeyId": key, "Principal": ALICE, "Action": "kms:Encrypt"}),
         "PreviewKeyPolicy" => json!({"KeyId": key, "Policy": policy("Allow", &["kms:*"])}),
         "PreviewKeyChange" => json!({"KeyId": key, "Operation": "TagResource", "Name": "team"}),
@@ -103,6 +104,7 @@ async fn a_user_without_a_policy_learns_and_changes_nothing() {
         match name {
             "GetCaller" => assert_eq!(reply.ok()["Allowed"], json!([])),
             "GetKeyDetails" => assert_eq!(reply.ok(), json!({"Key": null})),
+            "ListKeyAliases" => assert_eq!(reply.ok(), json!({"Aliases": {}})),
             "RehearseKey" => assert_eq!(reply.ok()["Refusal"]["Code"], DENIED.1),
             // Its caller is the token, and not the signer.
             "ListRolesForWebIdentity" => {}

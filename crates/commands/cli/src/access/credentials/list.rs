@@ -64,7 +64,10 @@ pub async fn run(arguments: &ListArguments) -> Result<()> {
         pager.continue_at(page.next_marker)?;
     }
     match format {
-        Format::Table => output::print_table(&columns_with_person(&TABLE_COLUMNS, &rows), &rows)?,
+        Format::Table => {
+            let columns = columns_with_person(&TABLE_COLUMNS, &rows);
+            output::print_wide_table(&columns, &["MadeBy"], &rows)?;
+        }
         Format::Csv => {
             let person = arguments.with_person.then_some(PERSON_COLUMN);
             output::print_csv(&Vec::from_iter(CSV_COLUMNS.into_iter().chain(person)), &rows)?;

@@ -26,7 +26,7 @@ pub(super) struct CertificateArguments {
     /// Enrol the client's own certificate, in PEM or DER, and issue none.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["fingerprint", "out", "days"])]
     certificate: Option<PathBuf>,
-    /// Enrol the certificate with this SHA-256 fingerprint; no alert will warn of its expiry.
+    /// Enrol the certificate with this SHA-256 fingerprint; alerts know its expiry only after the client has connected.
     #[arg(long, value_name = "HEX", value_parser = parse_fingerprint, conflicts_with_all = ["out", "days"])]
     fingerprint: Option<[u8; 32]>,
     /// Issue the certificate for this signing request, in PEM or DER; implies --chain.

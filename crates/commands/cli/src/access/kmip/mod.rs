@@ -7,7 +7,7 @@ mod signing_request;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use keystead_aws_client::Client;
-use keystead_cluster_client::stored_keys as api;
+use keystead_cluster_client::{key_name, stored_keys as api};
 use keystead_kmip::certificate::parse_fingerprint;
 use keystead_review_api::stored_keys::{
     KmipCertificate, ListKmipCertificates, RemoveKmipCertificate,
@@ -63,7 +63,7 @@ struct ClientArguments {
     /// Name of the client: letters, digits, - and _. Its role is kmip-NAME, and its key alias/kmip/NAME.
     name: String,
     /// Use the stored keys of this existing KMS key: key id, ARN or alias.
-    #[arg(long)]
+    #[arg(long, value_parser = key_name::parse)]
     key: Option<String>,
     #[command(flatten)]
     certificate: CertificateArguments,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use clap::{ArgGroup, Args};
+use keystead_cluster_client::key_name;
 use keystead_sign_in::PublicUrl;
 use keystead_terminal::output::escape_controls;
 use keystead_types::Issuer;
@@ -29,7 +30,7 @@ pub(super) struct ConnectArguments {
     #[arg(long, group = "groups", value_name = "GROUP", value_parser = parse_value)]
     pub auditors: Vec<String>,
     /// Let the key users use this key: key id, ARN or alias. Repeatable.
-    #[arg(long = "key", requires = "key_users", value_name = "KEY")]
+    #[arg(long = "key", requires = "key_users", value_name = "KEY", value_parser = key_name::parse)]
     pub keys: Vec<String>,
     /// Claim that has a person's groups, such as roles; with email, each GROUP is a verified address.
     #[arg(long, default_value = "groups", value_name = "NAME", value_parser = parse_value)]

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::{ListAccountsRequest, ListServicesRequest};
-use keystead_cluster_client::{Backend, OperatorAccess};
+use keystead_cluster_client::Backend;
 use keystead_terminal::prompt::eprint_line;
 use keystead_types::AccountId;
 
@@ -45,21 +45,22 @@ impl ScopeArguments {
     /// Returns a way to ask about each account.
     async fn connect(&self) -> Result<Vec<Backend>> {
         let wanted = self.account.map(|account| account.to_string());
-        match self.source.connect().await? {
-            Source::Operator(mut admin, region) => {
-                let mut accounts = all_accounts(&mut admin, &region).await?;
+        let mut source = self.source.connect().await?;
+        match &mut source {
+            Source::Operator(admin, region) => {
+                let mut accounts = all_accounts(admin, region).await?;
                 if let Some(wanted) = wanted {
                     ensure!(accounts.contains(&wanted), "there is no account {wanted}");
                     accounts = vec![wanted];
                 }
-                Ok(accounts.into_iter().map(|id| as_operator(&admin, &region, id)).collect())
+                Ok(accounts.into_iter().filter_map(|account| source.backend(account)).collect())
             }
             Source::Account(client) => {
                 if let Some(wanted) = wanted {
                     let own = client.account().await?;
                     ensure!(own == wanted, "these credentials can see only account {own}");
                 }
-                Ok(vec![Backend::of_client(&client)])
+                Ok(vec![Backend::of_client(client)])
             }
             Source::Files(_) => anyhow::bail!("this needs a running node"),
         }
@@ -74,13 +75,6 @@ async fn all_accounts(admin: &mut AdminClient, region: &str) -> Result<Vec<Strin
     let services = admin.api().list_services(request).await.into_message()?.services;
     let of_services = services.into_iter().map(|service| service.account);
     Ok(accounts.into_iter().map(|account| account.id).chain(of_services).collect())
-}
-
-fn as_operator(admin: &AdminClient, region: &str, account: String) -> Backend {
-    let admin = admin.clone();
-    let connect = Box::new(move || Box::pin(std::future::ready(Ok(admin.clone()))) as _);
-    let operator = OperatorAccess { connect, region: region.to_owned(), account };
-    Backend { account: None, operator: Some(operator) }
 }
 
 /// Says on standard error how far a long command is.

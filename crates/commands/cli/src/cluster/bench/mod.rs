@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, value_parser};
 use keystead_api::kms::{CreateKeyRequest, ScheduleKeyDeletionRequest};
 use keystead_aws_client::Client;
-use keystead_cluster_client::Kms;
+use keystead_cluster_client::{Kms, key_name};
 use keystead_terminal::output::OutputFormat;
 use keystead_terminal::prompt::eprint_line;
 use keystead_terminal::{ProfileArguments, profile_conflict, signals};
@@ -51,7 +51,7 @@ pub struct BenchArguments {
     #[arg(long, default_value_t = 32, value_parser = value_parser!(u16).range(1..=4096))]
     bytes: u16,
     /// Id, ARN or alias of an existing key; default: create one, and schedule its deletion.
-    #[arg(long)]
+    #[arg(long, value_parser = key_name::parse)]
     key: Option<String>,
     /// Spec of the key to create; default: SYMMETRIC_DEFAULT, ECC_NIST_P256 or HMAC_256.
     #[arg(long, conflicts_with = "key")]

@@ -11,6 +11,7 @@ use clap::Subcommand;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_terminal::output::{self, OutputFormat, print_json_result, print_line, print_result};
+use keystead_terminal::prompt::tell_at_terminal;
 use keystead_types::{ClusterId, Region, UnixMillis};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -86,6 +87,9 @@ pub async fn run(command: RegionCommand) -> Result<()> {
             let request =
                 proto::AddRegionPeerRequest { region: region.region_name(), peer, endpoints };
             region.connect().await?.api().add_region_peer(request).await.into_message()?;
+            tell_at_terminal(
+                "The peer is added. `keystead region status` shows whether it answers.",
+            );
             print_json_result(&result)
         }
         RegionCommand::Peer(PeerCommand::Remove { region, peer }) => {
@@ -93,6 +97,7 @@ pub async fn run(command: RegionCommand) -> Result<()> {
             let result = json!({ "Region": peer });
             let request = proto::RemoveRegionPeerRequest { region: region.region_name(), peer };
             region.connect().await?.api().remove_region_peer(request).await.into_message()?;
+            tell_at_terminal("The peer is removed.");
             print_json_result(&result)
         }
         RegionCommand::Peer(PeerCommand::List(arguments)) => list_peers(arguments).await,

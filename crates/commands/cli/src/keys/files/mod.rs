@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use keystead_aws_client::{Client, error_code};
 use keystead_background::spawn_blocking;
+use keystead_cluster_client::key_name;
 use keystead_esdk::{Decryptor, EncryptionContext, Encryptor};
 use keystead_terminal::input_file::{self, named};
 use keystead_terminal::output::escape_controls;
@@ -30,7 +31,7 @@ pub struct EncryptArguments {
     /// File to encrypt; default: standard input.
     file: Option<PathBuf>,
     /// Id, ARN or alias of a symmetric key; repeat it for more keys, any of which decrypts.
-    #[arg(long = "key", value_name = "KEY", required = true)]
+    #[arg(long = "key", value_name = "KEY", required = true, value_parser = key_name::parse)]
     keys: Vec<String>,
     /// Encryption context pair, which the file has in clear; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
@@ -51,7 +52,7 @@ pub struct DecryptArguments {
     /// File to decrypt; default: standard input.
     file: Option<PathBuf>,
     /// Accept only this key: an id, ARN or alias; may be repeated; default: any that the file names.
-    #[arg(long = "key", value_name = "KEY")]
+    #[arg(long = "key", value_name = "KEY", value_parser = key_name::parse)]
     keys: Vec<String>,
     /// Accept only a file whose encryption context has this pair; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]

@@ -16,7 +16,7 @@ use keystead_api::kms::{
     ExpirationModelType, GetParametersForImportRequest, ImportKeyMaterialRequest,
 };
 use keystead_aws_client::Client;
-use keystead_cluster_client::Kms;
+use keystead_cluster_client::{Kms, key_name};
 use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
@@ -38,7 +38,7 @@ const ASN1_SEQUENCE_TAG: u8 = 0x30;
 #[derive(Args)]
 pub struct ImportArguments {
     /// Key id, ARN or alias of a key with the origin EXTERNAL.
-    #[arg(long = "key", alias = "key-id", value_name = "KEY")]
+    #[arg(long = "key", alias = "key-id", value_name = "KEY", value_parser = key_name::parse)]
     key_id: String,
     /// File with the key material, or `-` for standard input: raw bytes of a symmetric or HMAC key;
     /// PKCS#8 (PEM, DER or BER) of an RSA, elliptic curve or Ed25519 key; OpenSSH's format of an

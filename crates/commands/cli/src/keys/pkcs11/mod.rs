@@ -13,6 +13,7 @@ use keystead_aws_client::node_pool::NodePool;
 use keystead_aws_client::profile_folder;
 use keystead_aws_client::settings::parse_endpoint;
 use keystead_aws_client::transport::{base_url, check_scheme};
+use keystead_cluster_client::key_name;
 use keystead_net::outbound::OutboundProxy;
 use keystead_pkcs11_file::{Key, MAX_KEYS, ModuleFile};
 use keystead_terminal::ProfileArguments;
@@ -32,7 +33,7 @@ pub enum Pkcs11Command {
 #[derive(Args)]
 pub struct SetupArguments {
     /// Key id, ARN or alias of each key that the module offers.
-    #[arg(required = true, value_name = "KEY")]
+    #[arg(required = true, value_name = "KEY", value_parser = key_name::parse)]
     keys: Vec<String>,
     /// File with the certificate of one of the keys and its chain, in PEM or DER; may be repeated.
     #[arg(long = "certificate", value_name = "FILE")]

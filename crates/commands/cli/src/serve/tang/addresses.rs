@@ -9,6 +9,7 @@ use keystead_aws_client::Client;
 use keystead_cluster_client::Kms;
 use keystead_gateways::tang::jose::Role;
 use keystead_terminal::output::print_json_result;
+use keystead_terminal::prompt::tell_at_terminal;
 use keystead_types::IpNetwork;
 use keystead_types::tang::{ADDRESSES_TAG, MachineName};
 use serde_json::json;
@@ -44,6 +45,8 @@ pub(super) async fn replace(client: &Client, name: &MachineName, new: &Addresses
     let now = Key::current(client, name, Role::Exchange).await?;
     ensure!(now.id == key.id, "{name} has got a new key meanwhile; repeat this command");
     let networks = Vec::from_iter(new.ranges.iter().map(ToString::to_string));
+    let sources = if networks.is_empty() { "any address".to_owned() } else { networks.join(", ") };
+    tell_at_terminal(&format!("{name} may unlock from {sources}."));
     print_json_result(&json!({ "Name": name.as_str(), "KeyId": key.id, "Networks": networks }))
 }
 

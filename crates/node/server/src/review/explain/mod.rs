@@ -9,6 +9,7 @@ mod old_session_names;
 mod other_ways;
 mod report;
 mod review_conditions;
+mod short_names;
 mod simulated_request;
 #[cfg(test)]
 mod tests;
@@ -89,7 +90,8 @@ impl<'a> Explainer<'a> {
         principal: &str,
         asked: &proto::Supposition,
     ) -> Result<proto::ExplainResponse, ExplainError> {
-        self.explain_in(&self.analysis(), principal, asked)
+        let principal = self.complete_principal(principal, &SimulatedRequest::parse(asked)?)?;
+        self.explain_in(&self.analysis(), &principal, asked)
     }
 
     /// `analysis` finds what other values and other roles would allow.

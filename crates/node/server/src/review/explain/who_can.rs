@@ -5,7 +5,6 @@ use keystead_admin_api::proto;
 use keystead_auth::authorisation_query::Requester;
 use keystead_review_api::{Escalation, PrincipalKind, Right};
 use keystead_state_machine::Key;
-use keystead_types::{AccountId, KeyId};
 
 use super::simulated_request::SimulatedRequest;
 use super::{ExplainError, Explainer, obstacle_notes, to_proto};
@@ -20,11 +19,7 @@ impl Explainer<'_> {
         asked: &proto::Supposition,
     ) -> Result<proto::WhoCanResponse, ExplainError> {
         let simulated = SimulatedRequest::parse(asked)?;
-        let account = simulated.account.or_else(|| self.infer_account(simulated.key));
-        let account = account.ok_or_else(|| {
-            ExplainError::Invalid("Name the account too, or the key by its ARN.".to_owned())
-        })?;
-        let resource = simulated.resolve_resource(self, account)?;
+        let resource = simulated.resolve_resource(self, self.account_of(&simulated)?)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let decide = |actor: &Actor| {
@@ -85,16 +80,6 @@ impl Explainer<'_> {
                  material, but their own policies and grants. Ask there too."
             )
         })
-    }
-
-    /// Infers the account in which to look up `name`: the key's owner, or else the only account.
-    fn infer_account(&self, name: &str) -> Option<AccountId> {
-        let key = name.parse::<KeyId>().ok().and_then(|id| self.view.key(&id));
-        let mut accounts = self.view.accounts();
-        let only = accounts.next().filter(|_| accounts.next().is_none());
-        // If `name` is an ARN, the lookup uses the ARN's account, so any account will do here.
-        let first = || self.view.accounts().next().filter(|_| name.starts_with("arn:"));
-        key.map(|key| key.account).or_else(|| only.or_else(first).map(|account| account.id))
     }
 }
 
