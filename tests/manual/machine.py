@@ -108,7 +108,7 @@ class Machine:
         With answers, they run at a terminal, where somebody types them."""
         # Variables and functions go into the environment of the next commands.
         keep = f"set -a\n{text}\nenv -0 >/tmp/exported"
-        command, environment = self.command(keep), self._environment(environment)
+        command, environment = self.command(keep), self.shell_environment(**environment)
         if answers is None:
             done = subprocess.run(
                 command,
@@ -159,7 +159,7 @@ class Machine:
         with open(self.path("/tmp/served"), "a") as log:
             process = subprocess.Popen(
                 self.command(f"exec {text}"),
-                env=self._environment({}),
+                env=self.shell_environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -196,7 +196,7 @@ class Machine:
         while True:
             ready = subprocess.run(
                 self.command("curl --fail --silent http://127.0.0.1:9472/readyz"),
-                env=self._environment({}),
+                env=self.shell_environment(),
                 capture_output=True,
                 cwd="/",
             )
@@ -206,7 +206,7 @@ class Machine:
             assert runs, f"{self.name}:\n{self.read('/tmp/served')}"
             time.sleep(0.2)
 
-    def _environment(self, more):
+    def shell_environment(self, **more):
         kept = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
         return kept | {"HOME": "/root"} | self.environment | more
 

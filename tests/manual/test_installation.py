@@ -4,23 +4,9 @@ import json
 import re
 
 import pytest
-from manual.conftest import PROGRAM
 from manual.machine import eventually
-from support.pages import ROOT
 
 PAGE = "docs/start/by-hand.md"
-
-
-@pytest.fixture
-def checkout(machines):
-    """A machine with the program built, in the project's folder."""
-    [machine] = machines("laptop")
-    machine.environment = {
-        "CARGO_TARGET_DIR": str(PROGRAM.parents[1]),
-        "KEYSTEAD_BIN": str(PROGRAM),
-    }
-    machine.folder = str(ROOT)
-    return machine
 
 
 def voters(machine):
@@ -79,10 +65,3 @@ def test_no_first_node(configured, text):
     for machine, node in zip(machines, nodes, strict=True):
         machine.await_ready(node)
     assert "AWS_ACCESS_KEY_ID" in machines[1].run(account)
-
-
-@pytest.mark.runs(PAGE, "Try three nodes on one machine")
-def test_three_nodes_on_one_machine(checkout, text):
-    start, lose_one = text(PAGE, "Try three nodes on one machine")
-    checkout.run(start)
-    assert "hello\n" in checkout.run(lose_one)

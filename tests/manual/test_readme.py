@@ -1,8 +1,9 @@
 """The first use, in the README and with the image."""
 
-import re
+import contextlib
 
 import pytest
+from manual.transcript import Terminal
 
 PAGE = "README.md"
 
@@ -10,15 +11,12 @@ PAGE = "README.md"
 @pytest.mark.runs(PAGE, "Quick start")
 def test_quick_start(machines, text):
     [machine] = machines("laptop")
-    development, encrypt, disable, aws = text(PAGE, "Quick start")
+    development, *uses = text(PAGE, "Quick start")
     machine.follow(development)
-    machine.environment |= machine.exports()
-    assert "hello\n" in machine.run(encrypt)
-    printed = machine.run(disable)
-    assert "refused\n" in printed and "hello" not in printed
-    for record in ("GenerateDataKey", "DisableKey", "Decrypt.*DisabledException"):
-        assert re.search(record, printed), printed
-    assert "CiphertextBlob" in machine.run(aws)
+    machine.environment |= machine.exports() | {"AWS_PAGER": ""}
+    with contextlib.closing(Terminal(machine)) as terminal:
+        for block in uses:
+            terminal.follow(block)
 
 
 @pytest.mark.runs("deploy/README.md", "The image")

@@ -9,7 +9,7 @@ import secrets
 import subprocess
 
 from support.node import ROOT, clean_environment, eventually
-from support.pages import blocks
+from support.pages import blocks, shown
 
 PACKAGES = pathlib.Path(os.environ.get("KEYSTEAD_PACKAGES", ROOT / "dist"))
 PATIENCE_SECONDS = 120
@@ -108,6 +108,7 @@ class Machine(contextlib.AbstractContextManager):
 
 def quick_start(start, use):
     """A script for the README's two terminals: it pastes what the first prints into the second."""
+    commands = "\n".join(command for command, _ in shown(use))
     return f"""
         printed=$(mktemp)
         ({start}) >$printed 2>$printed.log &
@@ -116,7 +117,7 @@ def quick_start(start, use):
             sleep 0.02
         done
         eval "$(grep ^export $printed)"
-        {use}"""
+        {commands}"""
 
 
 def first_encryption(machine, form):
