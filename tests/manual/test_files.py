@@ -20,7 +20,8 @@ def machine(machines):
 def test_the_page(machine, text):
     machine.run("head --bytes 300000 /dev/urandom >report.pdf; mkdir invoices; date >invoices/may")
     machine.run(*text(PAGE, "Encrypt a file"))
-    assert machine.run(*text(PAGE, "Pipes, several keys and a context")).endswith("invoices/may\n")
+    machine.run(*text(PAGE, "Pipes, several keys and a context"))
+    machine.run("diff --recursive invoices restored/invoices")
     machine.run(*text(PAGE, "The AWS Encryption SDK"))
     machine.run("for copy in copy.pdf theirs.pdf theirs; do cmp report.pdf $copy; done")
     assert machine.run(*text(PAGE, "Sign a file")).endswith("Verified OK\n")
