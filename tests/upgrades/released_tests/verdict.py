@@ -9,7 +9,7 @@ from typing import Literal
 
 from support.releases import RELEASES
 
-KINDS = ("other wording", "corrected result", "releases disagree")
+KINDS = ("other wording", "corrected result", "newly accepted", "releases disagree")
 SHOWN_LINES, SHOWN_COLUMNS = 20, 300
 
 

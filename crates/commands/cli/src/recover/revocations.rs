@@ -120,7 +120,7 @@ impl<'s> SourceRevocations<'s> {
 
     pub fn print_plan(&self) -> Result<()> {
         print_section("Revocations to repeat", &["Name", "Owner", "Reason"], &self.ending_rows())?;
-        let title = "These stay, although they stem from something that is revoked";
+        let title = "These stay, although they stem from something that ends";
         print_section(title, &["Name", "Owner", "Reason"], &self.staying_rows())
     }
 

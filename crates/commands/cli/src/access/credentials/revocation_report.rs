@@ -79,7 +79,7 @@ impl Report {
                 self.spared_rows(),
             ),
             (
-                "Credentials that you cannot revoke",
+                "Credentials that you cannot end",
                 &["Id", "Kind", "Owner", "Reason"],
                 self.not_ended_rows(),
             ),

@@ -101,7 +101,7 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
     let mut connection = arguments.connection.connect().await?;
     let plan = Report::new(preview(&mut connection, &mut request).await?, &region);
     match (is_json, arguments.dry_run) {
-        (false, _) => plan.print("Credentials to revoke")?,
+        (false, _) => plan.print("Credentials that end")?,
         (true, true) => output::print_object(true, &plan.to_json(false))?,
         // Standard output has only the result.
         (true, false) => eprint_line(&format!("The plan: {:#}", plan.to_json(false))),
@@ -123,7 +123,7 @@ pub async fn revoke(arguments: &RevokeArguments) -> Result<()> {
         output::print_object(true, &result.to_json(true))?;
     } else {
         if result.differs_from(&plan) {
-            result.print("The plan has changed meanwhile. These credentials were revoked")?;
+            result.print("The plan has changed meanwhile. These credentials have ended")?;
         }
         output::print_line(result.conclusion(arguments.if_exists && arguments.id.is_some()))?;
     }
