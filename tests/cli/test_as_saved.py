@@ -6,15 +6,27 @@ import pathlib
 import resource
 import subprocess
 import tempfile
+import textwrap
 
 import pytest
 import urllib3
-from support.certificates import DAY, Authority
-from support.node import Server, binary, clean_environment, serving
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from data import machine_secrets
+from support.certificates import DAY, Authority, Issued
+from support.commands import Shell
+from support.node import ACCOUNT, REGION, Node, Server, binary, clean_environment, serving
+from support.oidc import AUDIENCE, SUBJECT, Issuer, Key, Site
+from support.policies import policy, statement, text_of
 
 MARK = "\ufeff"
 # The user and the group nobody.
 SERVICE = 65534
+LOOKALIKES = [
+    pytest.param('{} =\u00a0"{}"', "a no-break space (U+00A0)", id="space"),
+    pytest.param("{} = \u201c{}\u201d", "a curly quotation mark (U+201C)", id="quotes"),
+]
 
 
 @pytest.fixture
@@ -26,6 +38,18 @@ def check(server, **environment):
     """`keystead config check`: what it prints, and its status."""
     done = server.run("config", "check", **environment)
     return done.stdout + done.stderr, done.returncode
+
+
+def as_der(pem):
+    if b"CERTIFICATE" in pem:
+        return x509.load_pem_x509_certificate(pem).public_bytes(Encoding.DER)
+    key = serialization.load_pem_private_key(pem, None)
+    return key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
+
+
+def indented(pem):
+    """Returns the text as somebody copies it out of a YAML file."""
+    return textwrap.indent(pem.decode(), "    ").encode()
 
 
 class TestConfiguration:
@@ -67,6 +91,80 @@ class TestConfiguration:
         assert operator.begin().list_policies(Scope="Local")["Policies"]
 
 
+class TestHomeDirectory:
+    def test_the_seal_file(self, tmp_path):
+        settings = {"seal": {"path": "~/own.key"}}
+        server = Server(tmp_path / "node", settings, {"HOME": str(tmp_path)}).initialise()
+        assert (tmp_path / "own.key").stat().st_size == 32
+        text, status = check(server)
+        assert status == 0, text
+        (tmp_path / "own.key").chmod(0o644)
+        text, status = check(server)
+        assert status == 1 and str(tmp_path / "own.key") in text, text
+
+    def test_the_files_of_clients_and_issuers(self, tmp_path, authority):
+        issuer = Issuer("https://localhost/by-file", Key("key", "ES256"))
+        (tmp_path / "keys.json").write_text(issuer.jwks())
+        (tmp_path / "ca.pem").write_bytes(authority.pem)
+        authority.issue(dns=["localhost"]).write(tmp_path / "own.pem", tmp_path / "own.key")
+        settings = {
+            "tls": {"certificate": "~/own.pem", "key": "~/own.key"},
+            "client_ca": [{"file": "~/ca.pem", "accounts": [ACCOUNT]}],
+            "oidc.issuer": [{"url": issuer.url, "jwks_file": "~/keys.json"}],
+        }
+        server = Server(tmp_path / "node", settings, {"HOME": str(tmp_path)}).configure()
+        text, status = check(server)
+        assert status == 0 and "~" not in text, text
+
+    def test_the_files_with_which_a_key_set_is_fetched(self, tmp_path):
+        site = Site(tmp_path)
+        url, site.token = f"https://localhost:{site.port}", "secret"
+        issuer = Issuer(url, Key("key", "ES256"))
+        site.pages["/keys"] = issuer.jwks()
+        (tmp_path / "token").write_text(site.token)
+        files = {"ca_file": f"~/{site.authority.name}", "token_file": "~/token"}
+        settings = {"oidc.issuer": [{"url": url, "jwks_url": f"{url}/keys"} | files]}
+        home = {"HOME": str(tmp_path)}
+        with contextlib.closing(site), serving(tmp_path / "node", settings, home) as server:
+            iam = server.client("iam")
+            provider = iam.create_open_id_connect_provider(Url=url, ClientIDList=[AUDIENCE])
+            trusted = statement(
+                Principal={"Federated": provider["OpenIDConnectProviderArn"]},
+                Action="sts:AssumeRoleWithWebIdentity",
+                Resource=None,
+                Condition={"StringEquals": {f"{issuer.name}:sub": SUBJECT}},
+            )
+            role = iam.create_role(RoleName="r", AssumeRolePolicyDocument=text_of(policy(trusted)))
+            assert server.client("sts").assume_role_with_web_identity(
+                RoleArn=role["Role"]["Arn"], RoleSessionName="own", WebIdentityToken=issuer.token()
+            )["Credentials"]
+
+    def test_the_pin_of_a_token(self, tmp_path):
+        token = {"pkcs11_module": "~/module.so", "pkcs11_token": "t", "pkcs11_key": "k"}
+        settings = {"seal": token | {"pkcs11_pin_file": "~/pin"}}
+        server = Server(tmp_path / "node", settings, {"HOME": str(tmp_path)}).configure()
+        done = server.run("cluster", "init", "--account", ACCOUNT)
+        assert done.returncode == 1 and str(tmp_path / "pin") in done.stderr, done.stderr
+
+
+@pytest.mark.parametrize(("line", "cause"), LOOKALIKES)
+class TestCharactersFromAWebPage:
+    def test_are_named_in_the_configuration(self, tmp_path, line, cause):
+        server = Server(tmp_path).configure()
+        first = line.format("name", "own")
+        server.configuration.write_text(f"{first}\n{server.configuration.read_text()}")
+        text, status = check(server)
+        assert status == 1 and "line 1" in text and cause in text, text
+
+    @pytest.mark.parametrize("option", ["--apply", "--seed-file"])
+    def test_are_named_in_declared_accounts_and_seeds(self, tmp_path, line, cause, option):
+        file = tmp_path / "accounts.toml"
+        file.write_text(f"[[account]]\n{line.format('id', ACCOUNT)}\n")
+        with pytest.raises(RuntimeError) as refusal:
+            Node(["--ephemeral", option, file]).start()
+        assert "line 2" in str(refusal.value) and cause in str(refusal.value)
+
+
 class TestCertificates:
     def files(self, folder, issued, chain):
         certificate, key = issued.write(folder / "own.pem", folder / "own.key")
@@ -101,6 +199,45 @@ class TestCertificates:
         server.authority = str(tmp_path / "ca.pem")
         assert server.start().client().list_keys()["Keys"] == []
         assert server.stop() == 0
+
+    @pytest.mark.parametrize("form", [as_der, indented])
+    def test_another_form_serves_and_is_trusted(self, tmp_path, authority, form):
+        """A command reads AWS_CA_BUNDLE, and so does a node whose seal is in another KMS."""
+        pem = authority.issue(dns=["localhost"])
+        issued = Issued(form(pem.certificate), form(pem.key))
+        (tmp_path / "ca.pem").write_bytes(authority.pem)
+        (bundle := tmp_path / "bundle").write_bytes(form(authority.pem))
+        with serving(tmp_path, self.files(tmp_path, issued, issued.certificate)) as server:
+            server.authority = str(tmp_path / "ca.pem")
+            key = server.client().create_key()["KeyMetadata"]["KeyId"]
+            listed = Shell(server, tmp_path).output("key", "list", AWS_CA_BUNDLE=str(bundle))
+            assert key in listed.decode()
+            seal = {"kms_key": key, "kms_region": REGION, "kms_endpoint": server.endpoint}
+            variables = server.exports | {"AWS_CA_BUNDLE": str(bundle)}
+            Server(tmp_path / "sealed", {"seal": seal}, variables).initialise()
+
+    def test_prepare_turns_other_forms_into_pem(self, tmp_path, authority):
+        """One run takes both forms, because its passphrase costs much time."""
+        issued = authority.issue(dns=["localhost"])
+        (own := tmp_path / "own").mkdir()
+        (own / "ca.pem").write_bytes(as_der(authority.pem))
+        (own / "tls.crt").write_bytes(indented(issued.certificate))
+        (own / "tls.key").write_bytes(as_der(issued.key))
+        options = f"--region={REGION}", "--machines=localhost", f"--certificates={own}"
+        passphrase = "open sesame, please"
+        done = subprocess.run(
+            [binary(), "cluster", "prepare", tmp_path / "prod", *options],
+            env=clean_environment(),
+            input=f"{passphrase}\n",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, done.stderr
+        assert authority.pem in (tmp_path / "prod/admin/ca.pem").read_bytes()
+        machine = tmp_path / "prod/machines/localhost"
+        key = machine_secrets.read(machine / "secrets.enc", passphrase)["tls_key"]
+        assert Issued((machine / "tls.crt").read_bytes(), key.encode()) == issued
 
     def test_an_expired_one(self, tmp_path, authority):
         issued = authority.issue(dns=["localhost"], begins=-2 * DAY, ends=-DAY)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from support import ports
 import pytest
-from support.node import EXPORT, ROOT, binary
+from support.node import EXPORT, ROOT, Node, binary, clean_environment
 from deploy.rendering.region import PLAINTEXT, client, opens, seal
 
 SCRIPT = ROOT / "scripts" / "cluster"
@@ -74,6 +74,34 @@ def lives(pid):
         return False
 
 
+def run_with(exports, folder, *arguments):
+    """Runs the program in a shell that has only these exports."""
+    return subprocess.run(
+        [binary(), *arguments],
+        env=clean_environment(**exports),
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        timeout=SCRIPT_SECONDS,
+    )
+
+
+def check_commands_of_operators(exports, folder, key, backup):
+    def output(*arguments):
+        done = run_with(exports, folder, *arguments)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    # Its status is not 0 while a node is down. Only a node that answers can name another.
+    health = run_with(exports, folder, "health")
+    assert re.search("^KEYSTEAD .*node-3", health.stdout, re.DOTALL), health.stdout + health.stderr
+    status = output("cluster", "status")
+    assert all(f"node-{node}" in status for node in (1, 2, 3))
+    assert ":root" in output("access", "who-can", "--action", "Decrypt", "--key", key)
+    output("backup", "create", backup)
+    assert (folder / backup).stat().st_size > 0
+
+
 @pytest.fixture
 def cluster(folder):
     cluster = Cluster(folder / "cluster", ports.take(PORTS)[0])
@@ -82,7 +110,7 @@ def cluster(folder):
     assert not cluster.folder.exists()
 
 
-def test_up_prints_what_a_shell_needs(cluster):
+def test_up_prints_what_a_shell_needs(cluster, folder):
     exports = cluster.up()
     assert exports["AWS_ENDPOINT_URL_KMS"] == f"http://127.0.0.1:{cluster.port}"
     assert exports["KEYSTEAD_PROFILE"] == ""
@@ -92,6 +120,22 @@ def test_up_prints_what_a_shell_needs(cluster):
     assert all(f"node-{node}" in status for node in (1, 2, 3))
     settings = tomllib.loads((cluster.folder / "node-1/keystead.toml").read_text())
     assert settings["security"] == {"require_token_proof": True, "require_publish_permission": True}
+
+    key = cluster.client(exports).create_key()["KeyMetadata"]["KeyId"]
+    check_commands_of_operators(exports, folder, key, "first.backup")
+    cluster.done("kill", "1")
+    assert opens(cluster.client(exports, 2), blob)
+    check_commands_of_operators(exports, folder, key, "second.backup")
+
+    # A forgotten variable must not win over a node that runs here.
+    other = Node(["--data-dir", folder / "keystead-data"]).start()
+    refused = run_with(exports, folder, "backup", "create", "third.backup")
+    assert refused.returncode == 1 and not (folder / "third.backup").exists()
+    assert "KEYSTEAD_LOCAL_NODES" in refused.stderr and "keystead-data" in refused.stderr
+    chosen = run_with(exports, folder, "cluster", "status", "--data-dir=keystead-data")
+    assert chosen.returncode == 0 and "node-2" not in chosen.stdout
+    assert other.stop() == 0
+    assert "node-2" in run_with(exports, folder, "cluster", "status").stdout
 
 
 def test_up_again_starts_what_was_killed_and_nothing_else(cluster):
