@@ -4,16 +4,15 @@
 //! say what the reader no longer sees in the rows:
 //!
 //! 1. Columns without any value are left out.
-//! 2. An account or a date that all rows share is named only once.
+//! 2. An account that all principals share is named only once.
 //! 3. The columns that the command calls optional are left out.
-//! 4. Long values continue on further lines.
-//! 5. Each row becomes a block with a line for each column, as in psql's expanded display.
+//! 4. A date that all records share is named only once.
+//! 5. Long values continue on further lines.
+//! 6. Each row becomes a block with a line for each column, as in psql's expanded display.
 
 #[cfg(test)]
 mod tests;
 mod wrap;
-
-use std::cmp::Reverse;
 
 use console::measure_text_width as width_of;
 use keystead_types::{AccountId, UnixMillis};
@@ -24,7 +23,7 @@ use wrap::wrap;
 const GAP: &str = "  ";
 /// Text of several words is hard to read in a narrower column.
 const MIN_TEXT_WIDTH: usize = 20;
-/// No column is narrowed further. Most of its words would reach into the next column.
+/// In a narrower column, hardly any word would fit.
 const MIN_WORD_WIDTH: usize = 12;
 const PRINCIPAL_COLUMNS: [&str; 3] = ["Assumed by", "Owner", "Principal"];
 
@@ -130,7 +129,8 @@ impl Narrowing {
     }
 
     fn shorten_times(&mut self) {
-        for column in &mut self.columns {
+        // In other columns, such as that of an expiry, the date matters more than the time.
+        for column in self.columns.iter_mut().filter(|column| column.name == "Time") {
             if let Some(start) = column.remove_shared_start(date_of) {
                 self.notes.push(format!("{}: on {}.", column.name, start.trim_end_matches('T')));
             }
@@ -150,8 +150,8 @@ impl Narrowing {
         }
     }
 
-    /// Narrows the columns until the table fits: first all that have several words, and then, one
-    /// after another, those with the longest words.
+    /// Narrows the columns until the table fits: first all that have several words, and then the
+    /// last one, whose long words can move to a line of their own without covering other cells.
     fn widths(&self) -> Option<Vec<usize>> {
         let full = |column: &Column| column.full_width().min(self.screen_width);
         let mut widths = Vec::from_iter(self.columns.iter().map(full));
@@ -164,17 +164,16 @@ impl Narrowing {
             let Some(widest) = flexible.max_by_key(|&column| widths[column]) else { break };
             widths[widest] -= 1;
         }
-        let mut widest_first = Vec::from_iter(0..widths.len());
-        widest_first.sort_by_key(|&column| Reverse(widths[column]));
-        for column in widest_first {
-            let least = width_of(&self.columns[column].name).max(MIN_WORD_WIDTH);
-            widths[column] -= excess(&widths).min(widths[column].saturating_sub(least));
-        }
+        let last = self.columns.last()?;
+        let least = width_of(&last.name).max(MIN_WORD_WIDTH);
+        let remaining_excess = excess(&widths);
+        let last_width = widths.last_mut()?;
+        *last_width -= remaining_excess.min(last_width.saturating_sub(least));
         (excess(&widths) == 0).then_some(widths)
     }
 
-    /// A word that is wider than its column stays whole, so that people can copy it. It then shares
-    /// its line only with the cells that it does not cover.
+    /// A word that is wider than its column stays whole, so that people can copy it. It then begins
+    /// further to the left, if necessary on the next line.
     fn lines_of_row(&self, widths: &[usize], row: Option<usize>) -> Vec<String> {
         let mut levels = Vec::<Vec<(usize, String)>>::new();
         let mut column_start = 0_usize;

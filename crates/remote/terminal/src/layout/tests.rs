@@ -53,18 +53,11 @@ fn a_description_that_looks_like_a_principal_stays_whole() {
 #[test]
 fn an_id_that_is_wider_than_its_column_stays_whole() {
     let id = "46ff0b61-2eb2-4350-8715-3d9138a788e7";
-    let columns =
-        table(&[&["Key", "State", "Other"], &[id, "Enabled", id], &["a", "Enabled", "b"]]);
-    assert_eq!(
-        fitted(columns, &[], 40),
-        [
-            "Key           State    Other",
-            id,
-            "              Enabled",
-            &format!("    {id}"),
-            "a             Enabled  b",
-        ]
-    );
+    let last = table(&[&["State", "Key"], &["Enabled", id], &["Enabled", "a"]]);
+    let on_its_own_line = format!("    {id}");
+    assert_eq!(fitted(last, &[], 40), ["State    Key", "Enabled", &on_its_own_line, "Enabled  a"]);
+    let first = table(&[&["Key", "State"], &[id, "Enabled"]]);
+    assert_eq!(fitted(first, &[], 43), [format!("Key    {id}"), "State  Enabled".to_owned()]);
 }
 
 #[test]
