@@ -41,6 +41,11 @@ fn label_of_der(file: &[u8]) -> Option<&'static str> {
     if let Ok((rest, _)) = x509_parser::parse_x509_certificate(file) {
         return rest.is_empty().then_some("CERTIFICATE");
     }
+    // PKCS#12 begins as PKCS#8 does, but with version 3 after the header of at most five bytes.
+    const PKCS12_VERSION: [u8; 3] = [0x02, 0x01, 0x03];
+    if file.windows(PKCS12_VERSION.len()).take(6).any(|bytes| bytes == PKCS12_VERSION) {
+        return None;
+    }
     match PrivateKeyDer::try_from(file).ok()? {
         PrivateKeyDer::Pkcs1(_) => Some("RSA PRIVATE KEY"),
         PrivateKeyDer::Sec1(_) => Some("EC PRIVATE KEY"),

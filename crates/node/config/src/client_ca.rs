@@ -6,7 +6,7 @@ use keystead_net::workloads::WorkloadMapping;
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 
-use super::read::{SettingsReader, expand_home, parse_string_list};
+use super::read::{SettingsReader, expand_home_unless_present, parse_string_list};
 
 pub fn read_client_cas(read: &SettingsReader) -> Result<Vec<ClientCaConfig>> {
     read.tables("client_ca").map(parse_client_ca).collect()
@@ -14,7 +14,7 @@ pub fn read_client_cas(read: &SettingsReader) -> Result<Vec<ClientCaConfig>> {
 
 fn parse_client_ca(table: &Table) -> Result<ClientCaConfig> {
     let file = table.get("file").and_then(Value::as_str);
-    let file = expand_home(file.context("client_ca.file is missing")?)?;
+    let file = expand_home_unless_present(file.context("client_ca.file is missing")?)?;
     let accounts = table.get("accounts").context("client_ca.accounts is missing")?;
     let accounts = parse_string_list(accounts, "client_ca.accounts")?;
     let accounts = accounts

@@ -7,7 +7,7 @@ use keystead_oidc::{IssuerConfig, KeySource};
 use keystead_types::Issuer;
 use toml::Table;
 
-use super::read::{SettingsReader, expand_home};
+use super::read::{SettingsReader, expand_home_unless_present};
 
 const ISSUER_TABLE_NAME: &str = "oidc.issuer";
 
@@ -45,7 +45,7 @@ fn read_issuer(table: &Table) -> Result<IssuerConfig> {
         Issuer::from_url(url).with_context(|| format!("{ISSUER_TABLE_NAME}.url = {url:?}"))?;
     let key_source = match (text("jwks_file")?, text("jwks_url")?) {
         (None, None) => KeySource::Discovery,
-        (Some(path), None) => KeySource::File(expand_home(path)?),
+        (Some(path), None) => KeySource::File(expand_home_unless_present(path)?),
         (None, Some(url)) => KeySource::Url(url.to_owned()),
         (Some(_), Some(_)) => {
             bail!("{ISSUER_TABLE_NAME}: set either jwks_file or jwks_url, not both")
@@ -59,7 +59,7 @@ fn read_issuer(table: &Table) -> Result<IssuerConfig> {
         let (ca_file, token_file) = (Some(own.join("ca.crt")), Some(own.join("token")));
         return Ok(IssuerConfig { issuer, key_source, ca_file, token_file });
     }
-    let ca_file = ca_file.map(expand_home).transpose()?;
-    let token_file = token_file.map(expand_home).transpose()?;
+    let ca_file = ca_file.map(expand_home_unless_present).transpose()?;
+    let token_file = token_file.map(expand_home_unless_present).transpose()?;
     Ok(IssuerConfig { issuer, key_source, ca_file, token_file })
 }

@@ -197,6 +197,12 @@ pub fn expand_home(text: &str) -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(rest))
 }
 
+/// Like [`expand_home`], for the settings that releases up to 0.6.0 took literally. A file in a
+/// directory with the name `~` stays in use, because it may be the only seal.
+pub fn expand_home_unless_present(text: &str) -> Result<PathBuf> {
+    if Path::new(text).exists() { Ok(text.into()) } else { expand_home(text) }
+}
+
 /// Returns an environment variable, or `None` if it is empty. Strips the surrounding quotes that
 /// some tools leave on the value.
 pub fn env_var(name: &str) -> Option<String> {

@@ -5,13 +5,13 @@ use keystead_hsm::Pkcs11Key;
 use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
 use keystead_net::bearer_secrets::parse_secure_url;
 
-use super::read::{SettingsReader, expand_home};
+use super::read::{SettingsReader, expand_home_unless_present};
 use super::settings;
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
 pub fn read_seals(read: &SettingsReader) -> Result<AutomaticSeals> {
     let files = read.string_list(settings::SEAL_PATH)?.into_iter().filter(|path| !path.is_empty());
-    let files = files.map(|path| expand_home(&path)).collect::<Result<_>>()?;
+    let files = files.map(|path| expand_home_unless_present(&path)).collect::<Result<_>>()?;
     Ok(AutomaticSeals {
         files,
         copied_from: read.path(settings::SEAL_COPIED_FROM)?,
@@ -26,7 +26,7 @@ fn read_pkcs11_key(read: &SettingsReader) -> Result<Option<Pkcs11Key>> {
         module,
         token_label: read.required_text(settings::SEAL_PKCS11_TOKEN)?,
         key_label: read.required_text(settings::SEAL_PKCS11_KEY)?,
-        pin_file: expand_home(&read.required_text(settings::SEAL_PKCS11_PIN_FILE)?)?,
+        pin_file: expand_home_unless_present(&read.required_text(settings::SEAL_PKCS11_PIN_FILE)?)?,
     }))
 }
 
