@@ -1,4 +1,4 @@
-//! The nodes that `KEYSTEAD_NODES` lists, such as the three of `scripts/cluster`.
+//! The nodes that `KEYSTEAD_LOCAL_NODES` lists, such as the three of `scripts/cluster`.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use keystead_admin::AdminSocket;
 use keystead_admin_api::client::{AdminClient, AdminClientError};
 
 /// The data directories of one cluster's nodes on this machine, separated by colons.
-const VARIABLE: &str = "KEYSTEAD_NODES";
+const VARIABLE: &str = "KEYSTEAD_LOCAL_NODES";
 
 /// Returns the listed data directories.
 pub(super) fn listed() -> Vec<PathBuf> {

@@ -29,7 +29,7 @@ const DEFAULT_DATA_DIR: &str = "keystead-data";
 /// Arguments that name a node: one on this machine by its data folder, any by its address.
 #[derive(Args)]
 pub struct NodeArguments {
-    /// Data directory of the node; default: one in KEYSTEAD_NODES, else that of ./keystead.toml, else ./keystead-data, else that
+    /// Data directory of the node; default: one in KEYSTEAD_LOCAL_NODES, else that of ./keystead.toml, else ./keystead-data, else that
     /// of /etc/keystead/keystead.toml.
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     data_dir: Option<PathBuf>,
