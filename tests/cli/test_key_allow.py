@@ -260,8 +260,3 @@ def test_a_colleague_lists_keys_only_with_that_permission(server, shell, key):
     assert key in {row["Arn"] for row in result(shell, "list", **variables_of(user))}
     result(shell, f"disallow {key} --user {user.name} --list-keys")
     shell.error("key", "list", **variables_of(user))
-
-
-def test_an_alias_without_its_prefix_gets_the_corrected_command(shell):
-    said = shell.error("key", "allow", "payroll", "--user", "maria")
-    assert "keystead key allow alias/payroll --user maria" in said

@@ -179,8 +179,8 @@ conditions! {
     CertificateExpires: Warning, Member, "docs/recover/node-down.md#a-certificate-has-expired", "KeysteadCertificateExpires";
     /// A CA that the node uses expires soon, or has expired.
     CaExpires: Warning, Member, "docs/operate/monitoring.md#expiry", "KeysteadCaExpires";
-    /// A CA of the recovery kit ends within a year, and needs a successor.
-    KitCaExpires: Warning, Cluster, "docs/operate/certificates.md#give-the-cas-successors";
+    /// A CA of the recovery kit expires within a year, and needs a rotation.
+    KitCaExpires: Warning, Cluster, "docs/operate/certificates.md#rotate-the-cas";
     /// The node does not renew its certificate from the recovery kit.
     NodeRenewalOff: Advice, Member, "docs/operate/certificates.md#turn-renewal-on";
     /// The node should renew its certificate, but has no issuer for it.

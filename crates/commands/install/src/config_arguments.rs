@@ -8,6 +8,7 @@ use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
 use keystead_net::outbound::OutboundProxy;
 use keystead_terminal::logging;
 use keystead_terminal::process::harden_process;
+use keystead_terminal::prompt::eprint_line;
 
 use crate::packaged_service;
 
@@ -49,7 +50,13 @@ impl ConfigArguments {
     }
 
     pub fn load_and_apply(&self) -> Result<Config> {
-        let config = Config::load(self.path())?;
+        let config = Config::load(self.path()).inspect_err(|_| {
+            if self.config.is_none() && !path_exists(LOCAL_CONFIG) && !path_exists(SYSTEM_CONFIG) {
+                eprint_line(
+                    "This command needs a node's configuration. Name the file with --config.",
+                );
+            }
+        })?;
         config.fips.enforce()?;
         OutboundProxy::set_current(config.outbound_proxy.clone());
         Ok(config)

@@ -14,9 +14,10 @@ pub struct Filter {
     pub account: Option<String>,
     /// The id or ARN of a key, or an alias.
     pub key: Option<String>,
-    /// The name of a resource that counts like `key`.
+    /// An alias that counts like `key`. A command sets it if `key` lacks `alias/`, because that name
+    /// may also be a user's or a role's.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub other_resource: Option<String>,
+    pub alias: Option<String>,
     /// If it is the name of a known person, it finds that person, and no session that only has the name.
     pub principal: Option<String>,
     /// Whether `principal` finds no person if a user or a role has that name.
@@ -46,6 +47,11 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// Returns the name that may be an alias.
+    pub fn alias_or_key(&self) -> &str {
+        self.alias.as_deref().or(self.key.as_deref()).unwrap_or_default()
+    }
+
     /// Limits the filter to one source address, or to a range of them.
     #[must_use]
     pub fn with_source(self, source: Option<IpNetwork>) -> Self {
@@ -117,7 +123,7 @@ impl Filter {
             Vec::from_iter(values.iter().map(|v| Term(field, v.clone())))
         };
         let mut keys = Vec::from_iter(self.key.clone());
-        keys.extend(self.other_resource.clone());
+        keys.extend(self.alias.clone());
         keys.extend(alias_targets);
         let ids = [Field::EventId, Field::RequestId].map(|field| terms(field, self.id.as_slice()));
         let mut access_keys = [self.access_key_id.as_slice(), &self.access_key_ids].concat();

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use keystead_aws_client::error_code;
+use keystead_cluster_client::key_name;
 
 use super::existing::{Candidate, ExistingKeys};
 use super::policy;
@@ -49,7 +50,17 @@ pub(super) async fn make(
     let mut aliases = source.aliases().await?;
     let mut ids = if selected.is_empty() { source.key_ids().await? } else { Vec::new() };
     for name in selected {
-        ids.extend(source.metadata(name).await?["KeyId"].as_str().map(str::to_owned));
+        // The name is first tried as an id, because other services may have ids of any form.
+        let metadata = match source.metadata(name).await {
+            Err(error)
+                if error_code(&error) == Some("NotFoundException")
+                    && !key_name::is_complete(name) =>
+            {
+                source.metadata(&key_name::complete(name)).await?
+            }
+            found => found?,
+        };
+        ids.extend(metadata["KeyId"].as_str().map(str::to_owned));
     }
     ids.sort();
     ids.dedup();

@@ -117,7 +117,7 @@ pub(crate) fn conditions(filter: &Filter, people: &SelectedPeople, view: &View) 
 
 /// An alias also stands for the key that it has now, in the filter's account.
 pub(crate) fn alias_targets(filter: &Filter, view: &View) -> Vec<String> {
-    let key = filter.key.as_deref().unwrap_or_default();
+    let key = filter.alias_or_key();
     let (owner, name): (Option<AccountId>, Option<AliasName>) = match key.parse::<AliasArn>() {
         Ok(arn) => (Some(arn.account), Some(arn.name)),
         Err(_) => (None, key.parse().ok()),

@@ -106,7 +106,7 @@ fn print_notice(survey: &Survey, view: &View, machine: &impl Machine, operator: 
         );
     }
     operator.notify(
-        "All sessions and transit tokens are revoked now. Keys that are pending deletion are kept \
+        "This revokes all sessions and transit tokens. Keys that are pending deletion are kept \
          for at least 7 days.",
     );
     operator.notify(

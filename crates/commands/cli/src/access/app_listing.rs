@@ -10,7 +10,7 @@ use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::{IamLists, Kms};
 use keystead_review_api::USE_KEYS_POLICY;
 use keystead_terminal::progress;
-use keystead_terminal::prompt::warn;
+use keystead_terminal::prompt::{eprint_line, warn};
 use keystead_types::KeyArn;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -22,13 +22,18 @@ type Aliases = BTreeMap<String, Vec<String>>;
 pub(super) async fn print(client: &Client, json: bool) -> Result<()> {
     let rows = progress::during("Reading the users", describe_all(client, json)).await?;
     let columns = ["UserName", "Aliases", "KeyIds", "AccessKeyIds", "CreateDate"];
-    print_rows(json, &columns, &["CreateDate", "AccessKeyIds"], rows)
+    print_rows(json, &columns, &["CreateDate", "AccessKeyIds"], rows)?;
+    eprint_line(
+        "Keys that were given later or through a group are not listed, nor are users who have only \
+         such keys. See `keystead user list` and `keystead access who-can`.",
+    );
+    Ok(())
 }
 
 async fn describe_all(client: &Client, json: bool) -> Result<Vec<Value>> {
     let users = client.list_iam("ListUsers", &[], "Users").await?;
     let aliases = match client.aliases_by_key().await {
-        Err(error) if error_code(&error) == Some(ACCESS_DENIED) => {
+        Err(error) if error_code(&error) == Some("AccessDeniedException") => {
             warn([format!("the aliases of the keys are not shown: {error}")]);
             None
         }

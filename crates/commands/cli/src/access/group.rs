@@ -7,7 +7,7 @@ use keystead_access_changes::ACCESS_DENIED;
 use keystead_aws_client::{Client, error_code, json_string_field};
 use keystead_cluster_client::IamLists;
 use keystead_terminal::output::print_result;
-use keystead_terminal::prompt::{confirm, eprint_line};
+use keystead_terminal::prompt::{confirm, eprint_line, warn};
 use keystead_types::{GroupName, UserName};
 use serde_json::{Value, json};
 
@@ -148,7 +148,9 @@ impl Membership {
         let Self { group, user } = self;
         // IAM reports success for a user who is no member, which would hide a wrong name.
         match GROUPS.names(client, user.as_str()).await {
-            Err(error) if error_code(&error) == Some(ACCESS_DENIED) => {}
+            Err(error) if error_code(&error) == Some(ACCESS_DENIED) => {
+                warn([format!("it was not checked whether {user} is a member: {error}")]);
+            }
             groups => ensure!(
                 groups?.iter().any(|name| name.eq_ignore_ascii_case(group.as_str())),
                 "user {user} is not a member of group {group}; nothing was changed"

@@ -20,7 +20,7 @@ struct Target {
 /// If the filter's key is an alias, returns the id of the last key that it had in each account, and tells
 /// the user about the result. `search` returns one page of the files.
 pub fn resolve(filter: &Filter, search: impl Fn(&Query) -> Result<Page>) -> Result<Vec<String>> {
-    let given = filter.key.as_deref().unwrap_or_default();
+    let given = filter.alias_or_key();
     let (name, account) = match given.parse::<AliasArn>() {
         Ok(arn) => (arn.name.to_string(), Some(arn.account.to_string())),
         Err(_) if given.parse::<AliasName>().is_ok() => (given.to_owned(), filter.account.clone()),

@@ -11,11 +11,11 @@ use super::source::Source;
 /// A request with this many key ids stays below the limit of a body.
 const KEYS_PER_CALL: usize = 500;
 
-/// The first alias of each key that has one, by the key's ARN.
+/// One alias of each key that has one, by the key's ARN.
 pub type AliasesByArn = BTreeMap<String, String>;
 
-/// Leaves a key out if the source cannot or may not tell its aliases. Its id then names it.
-pub async fn of_keys_in(lines: &[String], source: &Source) -> AliasesByArn {
+/// Prefers the alias that the user has `typed`. Leaves a key out if the source cannot or may not tell its aliases. Its id then names it.
+pub async fn of_keys_in(lines: &[String], typed: &str, source: &Source) -> AliasesByArn {
     let mut keys_by_account = BTreeMap::<_, BTreeMap<String, BTreeSet<String>>>::new();
     for record in lines.iter().filter_map(|line| Record::parse(line.as_bytes())) {
         for (_, name) in record.resources() {
@@ -30,13 +30,26 @@ pub async fn of_keys_in(lines: &[String], source: &Source) -> AliasesByArn {
         let Some(backend) = source.backend(account.to_string()) else { break };
         for key_ids in Vec::from_iter(arns_by_id.keys().cloned()).chunks(KEYS_PER_CALL) {
             let request = ListKeyAliases { key_ids: key_ids.to_vec() };
-            let Ok(answer) = backend.review(&request).await else { return found };
+            let Ok(answer) = backend.review(&request).await else {
+                return without_ambiguous(found);
+            };
             for (id, aliases) in answer.aliases {
-                let Some(alias) = aliases.first() else { continue };
+                let alias = aliases.iter().find(|alias| *alias == typed).or(aliases.first());
+                let Some(alias) = alias else { continue };
                 let arns = arns_by_id.get(&id).into_iter().flatten();
                 found.extend(arns.map(|arn| (arn.clone(), alias.clone())));
             }
         }
     }
-    found
+    without_ambiguous(found)
+}
+
+/// Two accounts can have an alias of the same name. Only the ids tell their keys apart.
+fn without_ambiguous(mut aliases: AliasesByArn) -> AliasesByArn {
+    let mut key_counts = BTreeMap::<String, usize>::new();
+    for alias in aliases.values() {
+        *key_counts.entry(alias.clone()).or_default() += 1;
+    }
+    aliases.retain(|_, alias| key_counts[alias] == 1);
+    aliases
 }

@@ -47,7 +47,7 @@ pub struct FilterArguments {
 impl FilterArguments {
     pub fn into_filter(self) -> Filter {
         let Self {
-            key_id: typed_key,
+            key_id: key,
             principal,
             person,
             operations,
@@ -69,13 +69,12 @@ impl FilterArguments {
         let account = account.map(|account| account.to_string());
         let access_key_id =
             access_key_id.map(|id| id.parse::<CredentialId>().map_or(id, |id| id.to_string()));
-        let key = typed_key.as_deref().map(key_name::complete);
-        // A name without `alias/` also finds the records about a user or a role of that name.
-        let other_resource = typed_key.filter(|typed| Some(typed) != key.as_ref());
+        let alias = key.as_deref().map(key_name::complete);
+        let alias = alias.filter(|alias| Some(alias) != key.as_ref());
         let filter = Filter {
             account,
             key,
-            other_resource,
+            alias,
             principal,
             person,
             operations,

@@ -89,6 +89,7 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
         Ok(())
     };
     let has_id = search.filter.id.is_some();
+    let typed_key = search.filter.alias_or_key().to_owned();
     let mut source = source.open(&files).await?;
     let searching = client::search(&mut source, search, limit as usize, keep);
     let end = progress::during("Searching the audit trail", searching).await?;
@@ -110,12 +111,16 @@ pub async fn search(arguments: SearchArguments) -> Result<()> {
         }),
         OutputFormat::Table => {
             let aliases = match screen::is_terminal() {
-                true => aliases::of_keys_in(&lines, &source).await,
+                true => aliases::of_keys_in(&lines, &typed_key, &source).await,
                 false => AliasesByArn::new(),
             };
             let rows = Vec::from_iter(lines.iter().map(|line| format::row(line, &aliases)));
             let columns = columns_with_person(&format::COLUMNS, &rows);
             output::print_wide_table(&columns, &["EventId"], &rows)?;
+            // An alias can be moved, so a reader must not take it for the name that a caller used.
+            if !aliases.is_empty() {
+                print_line("Resource: keys are shown by their present aliases.")?;
+            }
         }
     }
     if end.has_more {

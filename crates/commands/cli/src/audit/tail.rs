@@ -62,7 +62,7 @@ pub async fn run(TailArguments { output, filter, since, source }: TailArguments)
         shown: BTreeSet::new(),
         hasher: RandomState::new(),
     };
-    if filter.person.is_some() || filter.principal.is_some() {
+    if filter.person.is_some() || filter.principal.is_some() || filter.alias.is_some() {
         // Only a search says whom a name selects, and whether the node can look for a person at all.
         let probe = Search { filter: filter.clone(), since: Some(asked_at), ..Search::default() };
         let selections = search(&mut source, probe, 1, |_| Ok(())).await?.coverage.selections;

@@ -196,7 +196,7 @@ async fn require_known(source: &mut Source, key: &str) -> Result<()> {
         let described = client.describe_key(key).await;
         ensure!(
             !described.is_err_and(|error| error_code(&error) == Some("NotFoundException")),
-            "no key has the name {}, neither now nor in the audit trail; an alias begins with `alias/`",
+            "no key has the name {}, neither now nor in the audit trail",
             cell(key)
         );
     }

@@ -9,6 +9,7 @@ use keystead_api::kms::{ListResourceTagsRequest, Tag, TagResourceRequest, UntagR
 use keystead_aws_client::{Client, error_code};
 use keystead_cluster_client::{Kms, key_name, pager};
 use keystead_terminal::output;
+use keystead_terminal::prompt::warn;
 use serde_json::{Value, json};
 
 use super::state::{print_done, resolve_alias};
@@ -87,7 +88,9 @@ async fn add(client: &Client, key: &str, tags: Vec<(String, String)>) -> Result<
 async fn remove(client: &Client, key: &str, names: Vec<String>) -> Result<()> {
     // The API reports success for a tag that does not exist, which would hide a wrong name.
     match tags_of(client, key).await {
-        Err(error) if error_code(&error) == Some("AccessDeniedException") => {}
+        Err(error) if error_code(&error) == Some("AccessDeniedException") => {
+            warn([format!("it was not checked whether the key has these tags: {error}")]);
+        }
         present => {
             let present = present?;
             for name in &names {

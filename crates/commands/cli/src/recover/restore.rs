@@ -63,7 +63,11 @@ pub async fn run(arguments: &RestoreArguments) -> Result<()> {
     fs::create_dir_all(&config.data_dir)?;
     let _hold = lock_data_dir(&config)?;
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
-        bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
+        bail!(
+            "{} already belongs to a cluster; nothing was changed. A restore needs an empty data \
+             directory, and `keystead recover --plan` compares this one with the backups",
+            config.data_dir.display()
+        );
     }
     let scope = Scope {
         reads_configured_places: !arguments.drill,

@@ -34,6 +34,13 @@ pub async fn next_page(
         searched.version >= FOURTH_VERSION || search.filter.person.is_none(),
         "a search for a person needs a node of version 0.7.0 or later"
     );
+    if let Some(alias) = search.filter.alias.as_ref().filter(|_| searched.version < FOURTH_VERSION)
+    {
+        coverage.selections.insert(format!(
+            "A node before version 0.7.0 does not take this name for an alias. If you mean a key, \
+             write {alias}."
+        ));
+    }
     coverage.selections.extend(searched.selection.take());
     coverage.person = searched.person.take();
     if searched.version < THIRD_VERSION && search.filter.needs_third_version() {
