@@ -246,3 +246,12 @@ class TestSignsOfLife:
         # The spinner's line is erased before the table.
         spinner, _, table = terminal.text.rpartition(f"{ESCAPE}[2K")
         assert "Describing" in spinner and table.startswith("KeyId") and payroll in table
+
+
+def test_a_reader_that_has_seen_enough_gets_no_error_message(node):
+    reader, writer = os.pipe()
+    os.close(reader)
+    command = [binary(), "key", "list"]
+    done = subprocess.run(command, env=node.shell(), stdout=writer, stderr=subprocess.PIPE)
+    os.close(writer)
+    assert (done.returncode, done.stderr) == (1, b"")

@@ -137,8 +137,16 @@ fn format_with_causes(error: &anyhow::Error) -> String {
     })
 }
 
+/// Whether a reader such as `head` has seen enough. The error of a connection always has a context.
+fn is_closed_output(error: &anyhow::Error) -> bool {
+    let cause = error.downcast_ref::<std::io::Error>().filter(|_| error.chain().count() == 1);
+    cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
 fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
-    eprint_line(&format!("keystead: {}", format_with_causes(error)));
+    if !is_closed_output(error) {
+        eprint_line(&format!("keystead: {}", format_with_causes(error)));
+    }
     if error.is::<UnfinishedChange>()
         || matches!(error.downcast_ref(), Some(AdminClientError::OutcomeUnknown(_)))
     {
