@@ -29,6 +29,7 @@ VARIABLE_VALUES = {
     "<size>": r"\d+(?= bytes)",
     "<index>": r"(?<=log index )\d+",
     "<version>": r"\b\d+\.\d+\.\d+(-dev)?$",
+    "<home>": r"/home/you(?=/)|/root(?=/)",
     "<base64>": r"[\w+/]{60,}=*",
 }
 
