@@ -24,7 +24,7 @@ pub struct AppArguments {
 #[derive(Subcommand)]
 enum AppCommand {
     /// Create a key and a user who may use only that key, and print the user's credential.
-    Create(CreateArguments),
+    Create(Box<CreateArguments>),
     /// List the users that got their keys from `app create` or `user create --key`, with those keys.
     List(FormatArguments),
 }
@@ -51,7 +51,7 @@ struct CreateArguments {
 pub async fn run(AppArguments { endpoint, command }: AppArguments) -> Result<()> {
     let client = endpoint.connect().await?;
     match command {
-        AppCommand::Create(arguments) => create(&client, arguments).await,
+        AppCommand::Create(arguments) => create(&client, *arguments).await,
         AppCommand::List(format) => app_listing::print(&client, format.is_json()).await,
     }
 }
