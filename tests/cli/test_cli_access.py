@@ -132,7 +132,7 @@ def test_a_second_run_or_a_mistake_changes_nothing(shell):
         "app create second --out first.env": "exists already",
         "access-key create first --out missing/file": "folder does not exist",
         "app create second --allow PutKeyPolicy": "not a use of this key",
-        "app create second --spec HMAC_256": "KeyUsage",
+        "app create second --spec HMAC_256 --usage SIGN_VERIFY": "KeyUsage",
         "app create second --output env --ca-path /a$b": "cannot hold",
         "app create shop.example": "use --alias",
         "user create second --key alias/missing": "nothing was created",
