@@ -160,7 +160,8 @@ impl Membership {
     }
 
     async fn change(&self, client: &Client, action: &'static str, relation: &str) -> Result<()> {
-        let (group, user) = (self.group.as_str(), self.user.as_str());
+        let group = self.group.as_str();
+        let user = self.user.as_str();
         client.change_iam(action, &[("GroupName", group), ("UserName", user)]).await?;
         let text = format!("User {user} {relation} group {group}.");
         print_result(&text, &json!({ "GroupName": group, "UserName": user }))

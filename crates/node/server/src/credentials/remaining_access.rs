@@ -201,8 +201,8 @@ impl Call<'_> {
     fn certificate_in_other_accounts(&self, target: &CredentialTarget) -> Option<StillWorks> {
         let account = self.account.filter(|_| target.id.fingerprint().is_some())?;
         let what = format!(
-            "The certificate is revoked only for account {account}. An operator who names no \
-             account revokes it in all accounts."
+            "This revocation of the certificate applies only for account {account}. An operator \
+             who names no account revokes it in all accounts."
         );
         Some(unchecked(what, None))
     }

@@ -52,7 +52,8 @@ pub(super) async fn show(
             exchange.cookies.remove_person();
             let advice = if is_get { "" } else { "Nothing was changed." };
             let invitation = entrance::invitation(exchange, Some(&back));
-            let (title, unsaved) = ("Your session has expired or was revoked", &unsaved());
+            let title = "Your session has expired or was revoked";
+            let unsaved = &unsaved();
             let message = Message { title, advice, unsaved, ..invitation };
             return message.show(StatusCode::FORBIDDEN);
         }
