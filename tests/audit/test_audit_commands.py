@@ -311,7 +311,7 @@ class TestAwsCredentials:
         earlier = keystead(*usage, "--until", "1d", env=server.shell())
         assert output(earlier) == "" and f"no use of {ALIAS}" in earlier.stderr
 
-    @pytest.mark.parametrize("name", ["alias/paymnets", "payments", ABSENT_ID])
+    @pytest.mark.parametrize("name", ["alias/paymnets", "paymnets", ABSENT_ID])
     def test_key_usage_refuses_a_name_that_no_key_has(self, server, story, name):
         done = keystead("key", "usage", name, env=server.shell())
         assert (done.returncode, done.stdout) == (1, "")
