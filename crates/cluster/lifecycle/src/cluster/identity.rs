@@ -5,8 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use keystead_background::{Next, Periodic, repeat, spawn_blocking};
 use keystead_raft::MemberClaim;
@@ -325,15 +323,5 @@ fn load_identity(
 
 /// Encodes a certificate as PEM (RFC 7468).
 pub(crate) fn certificate_to_pem(der: &[u8]) -> String {
-    let text = STANDARD.encode(der);
-    let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");
-    let mut rest = text.as_str();
-    while !rest.is_empty() {
-        let (line, after) = rest.split_at(rest.len().min(64));
-        pem.push_str(line);
-        pem.push('\n');
-        rest = after;
-    }
-    pem.push_str("-----END CERTIFICATE-----\n");
-    pem
+    keystead_net::pem::encode("CERTIFICATE", der)
 }
