@@ -10,8 +10,8 @@ pub fn describe(view: &View) -> Vec<String> {
     if owners.is_empty() {
         return Vec::new();
     }
-    let heading = "All transit tokens are revoked, because an earlier revocation may be lost. \
-                   These owners need new ones:";
+    let heading = "All transit tokens are revoked, except non-expiring ones, because an earlier \
+                   revocation may be lost. These owners need new ones:";
     let lines = owners.iter().map(|(owner, count)| match count {
         1 => format!("  {owner} (1 token)"),
         _ => format!("  {owner} ({count} tokens)"),

@@ -106,8 +106,8 @@ fn print_notice(survey: &Survey, view: &View, machine: &impl Machine, operator: 
         );
     }
     operator.notify(
-        "This revokes all sessions and transit tokens. Keys that are pending deletion are kept \
-         for at least 7 days.",
+        "This revokes all sessions and transit tokens, except non-expiring tokens. Keys that are \
+         pending deletion are kept for at least 7 days.",
     );
     operator.notify(
         "Copy the audit directories of lost members into `inherited`, or searches lack their records.",

@@ -65,7 +65,7 @@ pub async fn reset_time(TimeArguments { region, yes }: TimeArguments) -> Result<
     }
     eprint_line(&format!("The cluster clock says {clock}, and this node's says {now}."));
     eprint_line("Correct the clocks of all members first. All sessions will be revoked.");
-    eprint_line("All transit tokens will be revoked, too.");
+    eprint_line("All transit tokens will be revoked, too, except non-expiring ones.");
     confirm(yes, "Set the cluster clock back to this node's?")?;
     let request = ResetTimeRequest { region: region.region_name() };
     let done = client
