@@ -71,6 +71,11 @@ def test_the_key_id_changes_with_the_key_and_its_material_only(plugin):
     assert decrypt(plugin, first) == decrypt(plugin, second) == SEED
 
 
+def test_an_alias_needs_no_prefix(prepared):
+    prepared.options["key"] = prepared.alias.removeprefix("alias/")
+    assert encrypt(prepared.start()).key_id.startswith(prepared.key)
+
+
 def test_errors_name_the_key_and_the_permission(plugin):
     encrypted = encrypt(plugin)
     plugin.allow("kms:Encrypt")
@@ -194,7 +199,7 @@ def test_mistakes_stop_the_start_and_disturb_nothing(prepared):
         ({"socket": prepared.file}, "is no socket"),
         ({"socket": "unix:///@kms"}, "abstract socket"),
         ({"socket": "x" * 108}, "at most 107 bytes"),
-        ({"key": "kubernetes"}, "alias/NAME"),
+        ({"key": "not a name"}, "alias/NAME"),
         ({"timeout": "0s"}, "100ms to 60s"),
         ({"endpoint-url": "http://kms.example"}, "only on the loopback address"),
         ({"endpoint-url": f"http://127.0.0.1:{prepared.node.port}", **certificate}, "needs https"),
