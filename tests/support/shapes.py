@@ -82,9 +82,16 @@ def broken_itself(path, shape):
         if high is not None:
             yield path, many(high + 1), f"have length less than or equal to {high}"
     if "enum" in shape:
-        yield path, "NO_SUCH_TEXT", f"satisfy enum value set: [{', '.join(shape['enum'])}]"
+        yield path, "NO_SUCH_TEXT", f"satisfy enum value set: [{', '.join(accepted_values(shape))}]"
     if "pattern" in shape:
         yield path, FOREIGN * max(low, 1), "satisfy regular expression pattern: "
+
+
+def accepted_values(shape):
+    """Returns the values of an enum. Unlike AWS's model, the old name of KeySpec has all specs."""
+    if shape["shape"] == "CustomerMasterKeySpec":
+        return OPERATIONS["CreateKey"]["members"]["KeySpec"]["enum"]
+    return shape["enum"]
 
 
 def wrong_type(shape):
