@@ -311,11 +311,14 @@ class TestAwsCredentials:
         earlier = keystead(*usage, "--until", "1d", env=server.shell())
         assert output(earlier) == "" and f"no use of {ALIAS}" in earlier.stderr
 
-    @pytest.mark.parametrize("name", ["alias/paymnets", "paymnets", ABSENT_ID])
-    def test_key_usage_refuses_a_name_that_no_key_has(self, server, story, name):
+    @pytest.mark.parametrize(
+        "name, full_name",
+        [("alias/typo", "alias/typo"), ("typo", "alias/typo"), (ABSENT_ID, ABSENT_ID)],
+    )
+    def test_key_usage_refuses_a_name_that_no_key_has(self, server, story, name, full_name):
         done = keystead("key", "usage", name, env=server.shell())
         assert (done.returncode, done.stdout) == (1, "")
-        assert f"no key has the name {name}" in done.stderr
+        assert f"no key has the name {full_name}" in done.stderr
 
 
 @pytest.mark.skipif(
